@@ -17,12 +17,18 @@ import (
 	"rocketd/vfs"
 )
 
-// dispatchLinger is how long the dispatcher waits to batch work. At 50,000 messages per second a batch has 1,000
-// messages and needs one system call per queue.
+// dispatchLinger is the shortest time that the dispatcher waits to batch work. At 50,000 messages per second a batch
+// has 1,000 messages and needs one system call per queue.
 const dispatchLinger = 20 * time.Millisecond
 
-// maxDispatchLinger is the batching delay when more queues have new entries than maxOpenQueueFiles. Each write must
-// then open its file, so large batches pay off: with 80,000 queues a send costs 11 % more than with 8 (35 % at 5 s).
+// With many queues the dispatcher waits longer: until they have lingerEntries new entries on average, or for
+// lingerPerQueue each. So it makes one write per 32 messages, or 2,000 writes per second, instead of one per message.
+const (
+	lingerEntries  = 32
+	lingerPerQueue = 500 * time.Microsecond
+)
+
+// maxDispatchLinger limits the wait, and with it the part of the commit log that a start after a crash must read.
 const maxDispatchLinger = 10 * time.Second
 
 // maxEntriesPerWrite limits one write to a consume queue file.
@@ -72,8 +78,8 @@ func (s *Store) runDispatcher(ctx context.Context) error {
 	}
 }
 
-// linger delays a dispatch to batch more entries: for dispatchLinger, or up to maxDispatchLinger if very many queues
-// have new entries. A signal on s.urgent ends the wait.
+// linger delays a dispatch to batch more entries: the longer, the more queues have new entries. A signal on s.urgent
+// ends the wait.
 func (s *Store) linger(ctx context.Context) {
 	since := s.deps.Clock.Now()
 	for {
@@ -87,16 +93,17 @@ func (s *Store) linger(ctx context.Context) {
 			timer.Stop()
 			return
 		}
-		if s.deps.Clock.Since(since) >= maxDispatchLinger || !s.tooManyDirtyQueues() {
+		if s.lingeredEnough(s.deps.Clock.Since(since)) {
 			return
 		}
 	}
 }
 
-func (s *Store) tooManyDirtyQueues() bool {
+func (s *Store) lingeredEnough(waited time.Duration) bool {
 	s.log.mu.Lock()
-	defer s.log.mu.Unlock()
-	return len(s.dirty) > s.config().MaxOpenQueueFiles
+	queues := int64(len(s.dirty))
+	s.log.mu.Unlock()
+	return s.tailEntries.Load() >= queues*lingerEntries || waited >= min(time.Duration(queues)*lingerPerQueue, maxDispatchLinger)
 }
 
 // sleep waits for d on the store's clock. It returns false if ctx ends first.
@@ -183,6 +190,7 @@ func (s *Store) indexUpTo(target int64) error {
 	if from >= target {
 		return nil
 	}
+	defer s.dispatch.keys.reset(target) // an idle store must not keep a large list
 	s.index.begin()
 	err := vfs.Guard(func() error {
 		if keys := &s.dispatch.keys; keys.cover(from, target) {

@@ -14,11 +14,12 @@ import (
 )
 
 // maxPendingKeys limits the key hashes that wait for the dispatcher. Beyond it, the dispatcher parses the records
-// instead.
-const maxPendingKeys = 1 << 20
+// instead. It allows four keys for each entry of the largest batch with the default queueTailMaxUnits.
+const maxPendingKeys = 1 << 21
 
-// maxSpareKeys is the largest hash buffer that is kept for reuse.
-const maxSpareKeys = 1 << 14
+// blockKeys is the number of key hashes from which a block no longer grows. A list that grew as a whole would be copied
+// under the append lock, and would leave four times its size as garbage.
+const blockKeys = 1 << 14
 
 // keyHashes appends the hashes of a record's index keys: UNIQ_KEY, each word of KEYS, and the tag.
 func keyHashes(dst []int32, topic string, sysFlag int32, uniqKey, keys, tags string) []int32 {
@@ -45,8 +46,14 @@ func keyHashes(dst []int32, topic string, sysFlag int32, uniqKey, keys, tags str
 // pendingKeys holds the key hashes of the records in the commit log range [from, to) that are not yet indexed.
 type pendingKeys struct {
 	from, to int64
-	recs     []pendingRecord
-	hashes   []int32 // the key hashes of all records in recs, concatenated
+	full     []keyBlock // the blocks before the current one
+	fullKeys int        // number of key hashes in full
+	keyBlock            // the current block
+}
+
+type keyBlock struct {
+	recs   []pendingRecord
+	hashes []int32 // the key hashes of all records in recs, concatenated
 }
 
 type pendingRecord struct {
@@ -57,8 +64,12 @@ type pendingRecord struct {
 // prepare readies the list for a further number (more) of key hashes, of records at commit log offset at. It resets the
 // list if that does not end at this offset or would exceed maxPendingKeys.
 func (k *pendingKeys) prepare(at int64, more int) {
-	if at != k.to || len(k.hashes)+more > maxPendingKeys {
+	switch {
+	case at != k.to || k.fullKeys+len(k.hashes)+more > maxPendingKeys:
 		k.reset(at)
+	case len(k.hashes) > 0 && len(k.hashes)+more > blockKeys:
+		k.full, k.fullKeys = append(k.full, k.keyBlock), k.fullKeys+len(k.hashes)
+		k.keyBlock = keyBlock{make([]pendingRecord, 0, len(k.recs)+len(k.recs)/16), make([]int32, 0, blockKeys)}
 	}
 }
 
@@ -87,10 +98,10 @@ func (k *pendingKeys) add(prevEnd, end int64, r *appendRun) {
 
 // reset empties the list and makes it start at commit log offset at.
 func (k *pendingKeys) reset(at int64) {
-	if cap(k.hashes) > maxSpareKeys {
-		k.recs, k.hashes = nil, nil
+	if cap(k.hashes) > 2*blockKeys { // one append had that many keys
+		k.keyBlock = keyBlock{}
 	}
-	*k = pendingKeys{from: at, to: at, recs: k.recs[:0], hashes: k.hashes[:0]}
+	*k = pendingKeys{from: at, to: at, keyBlock: keyBlock{k.recs[:0], k.hashes[:0]}}
 }
 
 // cover reports whether the list has the keys of all records in the range.
@@ -104,8 +115,17 @@ func (s *Store) takePendingKeys(end int64) {
 }
 
 func (x *keyIndex) addPending(k *pendingKeys) error {
-	hashes := k.hashes
-	for _, r := range k.recs {
+	for _, b := range k.full {
+		if err := x.addBlock(b); err != nil {
+			return err
+		}
+	}
+	return x.addBlock(k.keyBlock)
+}
+
+func (x *keyIndex) addBlock(b keyBlock) error {
+	hashes := b.hashes
+	for _, r := range b.recs {
 		x.prefetchSlots(hashes, int(r.keys))
 		if err := x.addHashes(r.phyOffset, r.storeMs, hashes[:r.keys]); err != nil {
 			return err

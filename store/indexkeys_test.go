@@ -72,13 +72,41 @@ func TestPendingKeysMatchTheCommitLog(t *testing.T) {
 func TestPendingKeysStayWithinTheirLimit(t *testing.T) {
 	var k pendingKeys
 	a := &appendRun{recs: []appendRecord{{keys: 1 << 10}}, hashes: make([]int32, 1<<10)}
-	for i := range int64(2000) {
+	const appends = maxPendingKeys>>10 + 100
+	for i := range int64(appends) {
 		k.add(100*i, 100*i+100, a)
-		require.LessOrEqual(t, len(k.hashes), maxPendingKeys)
+		require.LessOrEqual(t, k.fullKeys+len(k.hashes), maxPendingKeys)
+		require.LessOrEqual(t, len(k.hashes), blockKeys)
 		require.Equal(t, len(k.hashes), len(k.recs)<<10)
 	}
-	require.False(t, k.cover(0, 200_000))
-	require.True(t, k.cover(100*(2000-int64(len(k.recs))), 200_000))
+	require.False(t, k.cover(100*(appends-101), 100*appends))
+	require.True(t, k.cover(100*(appends-100), 100*appends))
+}
+
+func TestOneDispatchIndexesSeveralBlocksOfKeys(t *testing.T) {
+	const messages, keysEach = 60, 1000
+	cfg := smallConfig("/store")
+	cfg.CommitLogFileSize, cfg.MaxIndexNum, cfg.MaxMessageSize = 1<<20, 2*messages*keysEach, 1<<16
+	s := newStore(t, vfs.NewMem(), cfg)
+	for i := range messages {
+		keys := make([]string, keysEach)
+		for j := range keys {
+			keys[j] = fmt.Sprint(i, "-", j)
+		}
+		m := newMessage("T", 0, "body")
+		m.SetProperty(message.PropKeys, strings.Join(keys, " "))
+		mustPut(t, s, m)
+	}
+	require.Greater(t, len(s.pendingKeys.full), 1)
+	for i := range messages {
+		for _, j := range []int{0, keysEach - 1} {
+			found, _, _, err := s.QueryIndex("T", fmt.Sprint(i, "-", j), 32, 0, math.MaxInt64)
+			require.NoError(t, err)
+			require.NotEmpty(t, found, "key %d of message %d", j, i)
+		}
+	}
+	require.Empty(t, s.dispatch.keys.full, "the blocks are released")
+	require.NoError(t, s.Close())
 }
 
 // The disk is too full for the next index file, which some of a record's keys need. Then the Broker is killed.

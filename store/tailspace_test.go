@@ -79,10 +79,10 @@ func TestTailSpace(t *testing.T) {
 	require.False(t, <-ended, "the writer gave up")
 }
 
-// The dispatcher lingers longer when there are more dirty queues than descriptors.
+// The dispatcher lingers in proportion to the dirty queues, unless they have enough entries.
 func TestDispatcherLinger(t *testing.T) {
 	cfg := smallConfig("/store")
-	cfg.MaxOpenQueueFiles = 2
+	cfg.CommitLogFileSize, cfg.QueueTailMaxUnits = 1<<20, 1<<20
 	clock := clockwork.NewFakeClock()
 	deps := newDeps(vfs.NewMem())
 	deps.Clock = clock
@@ -105,8 +105,20 @@ func TestDispatcherLinger(t *testing.T) {
 	mustPut(t, s, newMessage("T", 0, "a"))
 	mustPut(t, s, newMessage("T", 1, "b"))
 	require.Equal(t, 1, countTimers())
-	mustPut(t, s, newMessage("T", 2, "c"))
+	for id := range int32(200) {
+		mustPut(t, s, newMessage("T", id, "c"))
+	}
+	require.Equal(t, int(200*lingerPerQueue/dispatchLinger), countTimers())
+	for range 200 * lingerEntries {
+		mustPut(t, s, newMessage("T", 0, "d"))
+	}
+	require.Equal(t, 1, countTimers())
+	s.log.mu.Lock()
+	dirty := s.dirty
+	s.dirty = make([]*queue, 100_000)
+	s.log.mu.Unlock()
 	require.Equal(t, int(maxDispatchLinger/dispatchLinger), countTimers())
+	s.dirty = dirty
 	s.urgent <- struct{}{}
 	s.linger(ctx) // returns immediately
 	require.NoError(t, s.Close())
