@@ -340,15 +340,26 @@ func (r *Records[T]) Delete(names ...string) error {
 	return r.commits.await(seq, r.write)
 }
 
-// PutAlso replaces the extra top-level JSON member that Also registered, and returns once it is on disk.
+// PutAlso replaces the extra top-level JSON member that Also registered, and returns once it is on disk. After an error
+// the next write restores the previous member, which the caller still uses. Calls must not overlap.
 func (r *Records[T]) PutAlso(text fastjson.Raw) error {
+	previous, seq := r.swapExtra(text)
+	err := r.commits.await(seq, r.write)
+	if err != nil {
+		r.swapExtra(previous)
+	}
+	return err
+}
+
+// swapExtra replaces the extra member in memory, and returns the previous one and the sequence number to wait for.
+func (r *Records[T]) swapExtra(text fastjson.Raw) (previous fastjson.Raw, seq uint64) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
+	previous = r.extraText()
 	rest := maps.Clone(r.rest) // a write in progress still reads the old map
 	r.setExtra(rest, text)
 	r.rest, r.extraChanged = rest, true
-	seq := r.bump()
-	r.mu.Unlock()
-	return r.commits.await(seq, r.write)
+	return previous, r.bump()
 }
 
 // NextVersion increments the data version without changing any entry, and returns once it is on disk. This makes

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/vfs"
@@ -321,5 +322,17 @@ func TestTheFileHasItsEntriesInOrder(t *testing.T) {
 		if step%10 == 0 {
 			topics = newTopics(t, disk)
 		}
+	}
+}
+
+func TestARejectedExtraMemberDoesNotAppearAfterARestart(t *testing.T) {
+	for _, entries := range []int{1, largeEntries + 1} {
+		j, disk := newLarge(t, entries)
+		require.NoError(t, j.PutAlso(fastjson.Raw(`{"n":1}`)))
+		disk.SetFault(vfs.FullDisk)
+		require.Error(t, j.PutAlso(fastjson.Raw(`{"n":2}`)))
+		disk.SetFault(nil)
+		require.NoError(t, j.Save())
+		require.Equal(t, 1, loadJournaled(t, disk.Clone()).extra.N, "%d entries", entries)
 	}
 }
