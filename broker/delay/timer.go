@@ -285,17 +285,3 @@ func (t *Timer) Close() error {
 	}
 	return errors.Join(t.entries.close(), t.wheel.close())
 }
-
-// rolls reports whether a message is due too far ahead for the wheel (timerRollWindowSlot), and returns its slot time.
-// Such a message is re-enqueued after one roll window, or after half of one if it is due soon after that.
-func (t *Timer) rolls(dueMs, fromMs int64) (atMs int64, rolls bool) {
-	window := t.cfg.RollSlots * t.precisionMs
-	switch beyond := dueMs - fromMs - window; {
-	case beyond < 0:
-		return dueMs, false
-	case beyond < t.cfg.RollSlots/3*t.precisionMs:
-		return fromMs + t.cfg.RollSlots/2*t.precisionMs, true
-	default:
-		return fromMs + window, true
-	}
-}

@@ -88,15 +88,7 @@ func (t *Timer) enqueueAt(offset int64, limits *TimerLimits) error {
 
 // addToWheel appends a timer log entry for a message and links it into its wheel slot.
 func (t *Timer) addToWheel(m *message.Message, phyOffset int64, size int32, dueMs, now int64) error {
-	atMs, rolls := t.rolls(dueMs, now)
-	// A slave drops a slot once its master has passed it, so it must not plan a roll before the master's. The master has
-	// enqueued the message earlier, at about its store time, and may have chosen a whole window where half is due now.
-	if window := t.cfg.RollSlots * t.precisionMs; rolls && t.wasSlave {
-		fromMs := t.floor(m.StoreTimestampMs) - t.precisionMs
-		if masterMs, _ := t.rolls(dueMs, fromMs); masterMs == fromMs+window {
-			atMs = now + window
-		}
-	}
+	now, atMs, rolls := t.place(dueMs, m.StoreTimestampMs, now)
 	e := logEntry{
 		prev: t.wheel.last(atMs), magic: magicDefault, writeMs: now, delayMs: int32(atMs - now),
 		phyOffset: phyOffset, size: size,

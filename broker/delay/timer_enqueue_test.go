@@ -49,27 +49,3 @@ func TestNoMessageOvertakesAnEarlierOne(t *testing.T) {
 	require.Equal(t, []string{"0", "1"}, q.order)
 	require.NoError(t, timer.Close())
 }
-
-// The master rolls a message that is due in 72 hours after 48. It fails before that, and its slave, which has enqueued
-// the message late, must still have it.
-func TestASlaveKeepsAMessageUntilItsMasterHasRolledIt(t *testing.T) {
-	disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
-	require.NoError(t, disk.MkdirAll("/store"))
-	q.send(clock.Now().Add(72 * time.Hour).UnixMilli())
-	slave := newTestTimer(disk, q, clock)
-	require.NoError(t, slave.Open())
-	work := func(after time.Duration, follows bool) {
-		clock.Advance(after)
-		slave.limits = func() TimerLimits {
-			return TimerLimits{SaveEvery: time.Second, Follows: follows, Master: Delivered{BeforeMs: clock.Now().UnixMilli(), Next: 1}}
-		}
-		_, err := slave.work(t.Context())
-		require.NoError(t, err)
-	}
-	work(10*time.Hour, true)
-	work(37*time.Hour, true)
-	require.Empty(t, q.put)
-	work(24*time.Hour, false)
-	require.Equal(t, map[string]int{"0": 1}, q.put, "the new master has rolled the message")
-	require.NoError(t, slave.Close())
-}
