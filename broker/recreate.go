@@ -16,10 +16,12 @@ func (b *Broker) removeQueues(topic string) error {
 	b.positions.TopicDeleted(topic, queueIDs)
 	b.pops.ForgetIf(func(_, popped string) bool { return popped == topic })
 	b.lite.ForgetIf(func(_, parent string) bool { return parent == topic })
-	if err := b.store.DeleteTopic(topic); err != nil || len(queueIDs) == 0 {
-		return err
+	if len(queueIDs) > 0 { // first, because a retry after an error would find no queues and write no tombstone
+		if err := b.topics.Remove(topic, marks.Min, marks.Appended); err != nil {
+			return err
+		}
 	}
-	return b.topics.Remove(topic, marks.Min, marks.Appended)
+	return b.store.DeleteTopic(topic)
 }
 
 // resetQueueOffsets resets all consumer groups of a queue to offset 0.
