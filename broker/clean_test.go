@@ -209,3 +209,27 @@ func TestADeletedFileIsHeldUntilTheWriteDeadline(t *testing.T) {
 	testkit.Eventually(t, func() bool { return !disk.has(first) }, "the write deadline to release it")
 	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "y").Code)
 }
+
+// The tombstone cannot be written at first. Without it, recovery would restore the deleted message.
+func TestARetriedTopicDeletionSurvivesARebuild(t *testing.T) {
+	disk := vfs.NewMem()
+	b := newBroker(t, disk, clockwork.NewRealClock(), nil)
+	w := dial(t, b, "10911")
+	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "deleted").Code)
+	disk.SetFault(func(op vfs.Op) error {
+		if _, listed := b.topics.Get("T"); !listed && strings.Contains(op.Name, "topics.json") {
+			return vfs.FullDisk(op)
+		}
+		return nil
+	})
+	require.Equal(t, protocol.SystemError, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
+	disk.SetFault(nil)
+	require.Equal(t, protocol.Success, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
+	require.NoError(t, b.stop())
+
+	require.NoError(t, vfs.RemoveAll(disk, "/store/consumequeue"))
+	b = newBroker(t, disk, clockwork.NewRealClock(), nil)
+	w = dial(t, b, "10911")
+	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "new").Code)
+	require.Len(t, b.records("T"), 1)
+}

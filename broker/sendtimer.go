@@ -157,7 +157,7 @@ func (b *Broker) newTimer(cfg *Config, out deliveries) *delay.Timer {
 		RollSlots: int64(delay.RollSlots(cfg.TimerRollWindowSlot)), FileSize: int64(cfg.MappedFileSizeTimerLog),
 		OwnTopicOnly: cfg.AuthorizationEnabled || cfg.usesPlainACL(),
 	}, delay.TimerDeps{
-		FS: b.store.Files(), Log: out, Entered: b.stats.TimerEntered, Fired: b.stats.TimerFired, Clock: b.clock, Logger: b.deps.Log.With().Str("part", "timer").Logger(),
+		FS: b.store.Files(), Log: out, Index: b.store, Entered: b.stats.TimerEntered, Fired: b.stats.TimerFired, Clock: b.clock, Logger: b.deps.Log.With().Str("part", "timer").Logger(),
 		Limits: func() delay.TimerLimits {
 			cfg := b.cfg.Load()
 			limits := delay.TimerLimits{

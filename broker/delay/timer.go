@@ -62,6 +62,12 @@ type TimerDeps struct {
 	Logger zerolog.Logger
 	// Entered counts messages added to the wheel. Fired counts messages that were delivered or rolled.
 	Entered, Fired Counter
+	Index          KeyIndex // lets a slave check that its master has rolled a message; may be nil
+}
+
+// KeyIndex is the key index of the message store.
+type KeyIndex interface {
+	QueryIndex(topic, key string, maxNum int, beginMs, endMs int64) (phyOffsets []int64, lastUpdateMs, lastUpdatePhyOffset int64, err error)
 }
 
 // Counter is a metric that only increases.
@@ -74,6 +80,7 @@ type Timer struct {
 	precisionMs int64
 	fs          vfs.FS
 	log         TimerLog
+	index       KeyIndex
 	limits      func() TimerLimits
 	clock       clockwork.Clock
 	logger      zerolog.Logger
@@ -92,6 +99,7 @@ type Timer struct {
 	slaveDelivered Delivered
 	copies         copySearch
 	barrier        barrier
+	unrolled       unrolledList
 	wasSlave       bool                // whether this Broker was a slave at the last iteration
 	open           map[int64]*openSlot // the slots being loaded or delivered, by start time: the current and the next one
 	sample         queueSample         // see enqueuedBeforeMs
@@ -118,6 +126,7 @@ func NewTimer(cfg TimerConfig, d TimerDeps) *Timer {
 		wake: notify.NewSignal(), wheel: newWheel(d.FS, path.Join(cfg.Root, "timerwheel"), precisionMs),
 		enqueued: map[int64]struct{}{}, in: d.Entered, out: d.Fired,
 		open: map[int64]*openSlot{}, spawn: func(_ string, fn func()) { fn() },
+		index: d.Index, unrolled: unrolledList{fs: d.FS, name: path.Join(cfg.Root, "config", "timerunrolled")},
 	}
 }
 
@@ -215,11 +224,14 @@ func (t *Timer) work(ctx context.Context) (wait time.Duration, err error) {
 	switch {
 	case limits.Follows:
 		t.copies = copySearch{} // an acting master cannot know that the master still has the copies
-		t.dropDelivered(limits.Master.BeforeMs)
+		err = t.dropDelivered(limits.Master.BeforeMs)
 	case !limits.StopFire:
-		if err := t.fireDue(ctx); err != nil {
-			return 0, err
+		if err = t.rollUnrolled(ctx); err == nil {
+			err = t.fireDue(ctx)
 		}
+	}
+	if err != nil {
+		return 0, err
 	}
 	from := t.next
 	if !limits.StopEnter {

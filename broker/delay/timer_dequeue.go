@@ -90,11 +90,19 @@ func (t *Timer) finishSlot(ctx context.Context) error {
 const finishTimeout = maxExactTickMs*time.Millisecond + 200*time.Millisecond
 
 // dropDelivered removes, on a slave, the slots that the master has already delivered.
-func (t *Timer) dropDelivered(masterMs int64) {
-	for startMs, ok := t.wheel.next(); ok && startMs < t.floor(masterMs); startMs, ok = t.wheel.next() {
+func (t *Timer) dropDelivered(masterMs int64) error {
+	masterMs = t.floor(masterMs)
+	for startMs, ok := t.wheel.next(); ok && startMs < masterMs; startMs, ok = t.wheel.next() {
+		if err := t.listUnrolled(startMs, masterMs); err != nil {
+			return err
+		}
 		t.closeSlot(startMs)
 	}
-	t.readMs = max(t.readMs, t.floor(masterMs))
+	t.readMs = max(t.readMs, masterMs)
+	if t.unrolled.size > 0 && t.unrolled.lastDueMs < masterMs {
+		return t.unrolled.remove()
+	}
+	return nil
 }
 
 // fire delivers the messages of a slot that are due at or before untilMs. It can be retried after an error.
@@ -160,13 +168,18 @@ func isRecalled(m *message.Message, deleted map[string]struct{}) bool {
 // roll writes a message that is not due yet to the timer queue again.
 func (t *Timer) roll(m *message.Message, enqueuedMs int64) error {
 	rolled := m.CopyTo(message.TimerTopic, 0)
-	text, _ := m.Property(message.PropTimerRollTimes)
-	rolls, _ := strconv.Atoi(text) // 0 if the property is missing
 	rolled.SetProperty(message.PropTimerEnqueueMs, strconv.FormatInt(enqueuedMs, 10))
-	rolled.SetProperty(message.PropTimerRollTimes, strconv.Itoa(rolls+1))
+	rolled.SetProperty(message.PropTimerRollTimes, strconv.Itoa(rollTimes(m)+1))
 	err := t.put(rolled, m.PhyOffset)
 	t.setRollBarrier(m)
 	return err
+}
+
+// rollTimes returns how often a message has been rolled.
+func rollTimes(m *message.Message) int {
+	text, _ := m.Property(message.PropTimerRollTimes)
+	rolls, _ := strconv.Atoi(text) // 0 if the property is missing
+	return rolls
 }
 
 // deliver writes a message to its real queue, unless it is a recall message or is already there.

@@ -39,6 +39,9 @@ func (t *Timer) Open() error {
 			return err
 		}
 	}
+	if _, err := t.unrolled.read(); err != nil {
+		return err
+	}
 	if t.entries, err = openTimerLog(t.fs, path.Join(t.cfg.Root, "timerlog"), t.cfg.FileSize); err != nil {
 		return err
 	}

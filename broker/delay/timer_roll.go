@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // timer_roll.go: chooses when a message that is due too far ahead for the wheel (timerRollWindowSlot) is rolled. A slave
-// drops a slot once its master has passed it, so a slave that chose an earlier time than its master would lose the
-// message in a failover. Java: TimerMessageStore.doEnqueue.
+// drops a slot once its master has passed it, so it chooses a time that is not earlier than its master's; see also
+// timer_unrolled.go. Java: TimerMessageStore.doEnqueue.
 
 package delay
 
@@ -27,6 +27,8 @@ func (t *Timer) place(dueMs, storeMs, nowMs int64) (fromMs, atMs int64, rolls bo
 		return fromMs, dueMs, false
 	case dueMs-decidedMs-window < t.cfg.RollSlots/3*t.precisionMs:
 		return fromMs, fromMs + t.cfg.RollSlots/2*t.precisionMs, true
+	case t.wasSlave && fromMs+window == dueMs: // rolled in its due slot, the message would miss its recall
+		return fromMs, dueMs, false
 	default:
 		return fromMs, fromMs + window, true
 	}

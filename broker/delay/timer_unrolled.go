@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// timer_unrolled.go: keeps the messages whose roll slot a slave drops although its master has not rolled them. That
+// happens to a former master, whose slots are earlier than its successor's. The slave lists them in
+// config/timerunrolled, and rolls them if it becomes master. Java loses these messages.
+
+package delay
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"slices"
+
+	"rocketd/protocol/message"
+	"rocketd/store"
+	"rocketd/vfs"
+)
+
+const (
+	unrolledRecordBytes = 16 // commit log offset and due time
+	maxRollRecords      = 64 // how many records with a message's UNIQ_KEY are searched for its rolled copy
+)
+
+// unrolledList is the file of the messages that the master had not rolled when this slave dropped their slot.
+type unrolledList struct {
+	fs        vfs.FS
+	name      string
+	size      int64 // bytes in the file
+	lastDueMs int64 // after this time, no listed message is needed
+}
+
+// read returns the commit log offsets in the file, which may be missing.
+func (l *unrolledList) read() (phyOffsets []int64, err error) {
+	b, err := vfs.ReadFile(l.fs, l.name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w", l.name, err)
+	}
+	l.size = int64(len(b) - len(b)%unrolledRecordBytes)
+	for record := range slices.Chunk(b[:l.size], unrolledRecordBytes) {
+		phyOffsets = append(phyOffsets, int64(binary.BigEndian.Uint64(record)))
+		l.lastDueMs = max(l.lastDueMs, int64(binary.BigEndian.Uint64(record[8:])))
+	}
+	return phyOffsets, nil
+}
+
+// add appends records and fsyncs them. It can be retried after an error.
+func (l *unrolledList) add(records []byte, lastDueMs int64) error {
+	if err := vfs.MkdirAllSync(l.fs, path.Dir(l.name)); err != nil {
+		return err
+	}
+	f, err := l.fs.Open(l.name, vfs.Create)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(records, l.size); err == nil {
+		err = errors.Join(f.Sync(), l.fs.SyncDir(path.Dir(l.name)))
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("%s: %w", l.name, err)
+	}
+	l.size, l.lastDueMs = l.size+int64(len(records)), max(l.lastDueMs, lastDueMs)
+	return nil
+}
+
+// remove removes the file. If a crash restores it, its messages are found to be rolled or delivered.
+func (l *unrolledList) remove() error {
+	if err := l.fs.Remove(l.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	l.size, l.lastDueMs = 0, 0
+	return nil
+}
+
+// listUnrolled lists the messages of the slot at startMs that the master, which has delivered everything before
+// masterMs, has yet to roll.
+func (t *Timer) listUnrolled(startMs, masterMs int64) error {
+	var records []byte
+	var lastDueMs int64
+	for pos := t.wheel.last(startMs); pos >= 0; {
+		e, err := t.entries.read(pos)
+		if errors.Is(err, errNoEntry) || err == nil && t.floor(e.dueMs()) != startMs {
+			break // the rest of the slot is unreadable, also for a delivery
+		}
+		if err != nil {
+			return err
+		}
+		if pos = e.prev; e.magic&magicRoll == 0 {
+			continue
+		}
+		m, dueMs, err := t.awaitsRoll(e.phyOffset, masterMs)
+		if err != nil {
+			return err
+		}
+		if m != nil {
+			records = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(records, uint64(e.phyOffset)), uint64(dueMs))
+			lastDueMs = max(lastDueMs, dueMs)
+		}
+	}
+	if records == nil {
+		return nil
+	}
+	return t.unrolled.add(records, lastDueMs)
+}
+
+// rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. It can be retried
+// after an error.
+func (t *Timer) rollUnrolled(ctx context.Context) error {
+	if t.unrolled.size == 0 {
+		return nil
+	}
+	phyOffsets, err := t.unrolled.read()
+	if err != nil {
+		return err
+	}
+	slices.Sort(phyOffsets)
+	for _, phyOffset := range slices.Compact(phyOffsets) {
+		m, _, err := t.awaitsRoll(phyOffset, t.readMs)
+		if m != nil {
+			err = t.roll(m, t.floor(m.StoreTimestampMs))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := t.log.AwaitFlush(context.WithoutCancel(ctx), t.log.Marks().Appended); err != nil {
+		return err
+	}
+	return t.unrolled.remove()
+}
+
+// awaitsRoll returns the scheduled message at phyOffset and its due time, if it is due at deliveredMs or later and the
+// key index shows that it has no rolled copy. Otherwise m is nil.
+func (t *Timer) awaitsRoll(phyOffset, deliveredMs int64) (m *message.Message, dueMs int64, err error) {
+	m, key, ok, err := t.timerMessage(phyOffset)
+	if !ok || key.dueMs < deliveredMs || t.index == nil {
+		return nil, 0, err
+	}
+	found, _, _, err := t.index.QueryIndex(message.TimerTopic, key.uniqKey, maxRollRecords, 0, math.MaxInt64)
+	if err != nil || !slices.Contains(found, phyOffset) {
+		return nil, 0, err
+	}
+	originals, copies := 0, 0 // a producer may have sent the message twice
+	slices.Sort(found)
+	for _, at := range slices.Compact(found) {
+		other, otherKey, ok, err := t.timerMessage(at)
+		switch {
+		case err != nil:
+			return nil, 0, err
+		case !ok || otherKey != key:
+		case rollTimes(other) == rollTimes(m) && at <= phyOffset:
+			originals++
+		case rollTimes(other) == rollTimes(m)+1:
+			copies++
+		}
+	}
+	if copies >= originals {
+		return nil, 0, nil
+	}
+	return m, key.dueMs, nil
+}
+
+// timerMessage reads a message of the timer queue. ok is false if there is none with a UNIQ_KEY at phyOffset.
+func (t *Timer) timerMessage(phyOffset int64) (m *message.Message, key copyKey, ok bool, err error) {
+	m, err = t.log.Message(phyOffset)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, key, false, nil
+	}
+	if err != nil || m.Topic != message.TimerTopic {
+		return nil, key, false, err
+	}
+	key, ok = copyKeyOf(m)
+	return m, key, ok, nil
+}
