@@ -16,12 +16,13 @@ func (b *Broker) removeQueues(topic string) error {
 	b.positions.TopicDeleted(topic, queueIDs)
 	b.pops.ForgetIf(func(_, popped string) bool { return popped == topic })
 	b.lite.ForgetIf(func(_, parent string) bool { return parent == topic })
-	if len(queueIDs) > 0 { // first, because a retry after an error would find no queues and write no tombstone
-		if err := b.topics.Remove(topic, marks.Min, marks.Appended); err != nil {
-			return err
-		}
+	if err := b.store.DeleteTopic(topic); err != nil {
+		return err
 	}
-	return b.store.DeleteTopic(topic)
+	if len(queueIDs) == 0 {
+		return b.topics.RetryRemove(topic, marks.Min)
+	}
+	return b.topics.Remove(topic, marks.Min, marks.Appended)
 }
 
 // resetQueueOffsets resets all consumer groups of a queue to offset 0.

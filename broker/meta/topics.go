@@ -21,6 +21,7 @@ type Topics struct {
 	light     bool // see EnableLightQueues
 	removedMu sync.Mutex
 	removed   map[string]int64 // tombstones: deleted topic -> commit log offset at its deletion; copy on write
+	unsaved   sync.Map         // likewise, for the tombstones that could not be written
 }
 
 // NewTopics returns an empty table backed by f.
@@ -49,10 +50,24 @@ func (t *Topics) Mark() string {
 // Remove persists a tombstone for a topic's messages below the commit log offset end. It also drops the tombstones at
 // or below first, the start of the commit log.
 func (t *Topics) Remove(topic string, first, end int64) error {
-	return t.changeRemoved(func(removed map[string]int64) {
+	t.unsaved.Store(topic, end)
+	err := t.changeRemoved(func(removed map[string]int64) {
 		maps.DeleteFunc(removed, func(_ string, end int64) bool { return end <= first })
 		removed[topic] = end
 	})
+	if err == nil {
+		t.unsaved.CompareAndDelete(topic, end)
+	}
+	return err
+}
+
+// RetryRemove repeats a Remove of the topic that has failed, if there is one.
+func (t *Topics) RetryRemove(topic string, first int64) error {
+	stored, _ := t.unsaved.Load(topic)
+	if end, ok := stored.(int64); ok {
+		return t.Remove(topic, first, end)
+	}
+	return nil
 }
 
 // CutRemoved lowers tombstones to logEnd after the commit log was truncated, so that they do not cover new messages.
