@@ -165,6 +165,7 @@ func (b *Broker) newTimer(cfg *Config, out deliveries) *delay.Timer {
 				StopEnter: cfg.TimerStopEnqueue, StopFire: cfg.TimerStopDequeue,
 			}
 			limits.Follows, limits.Master = b.replication.TimerProgress()
+			limits.Acting = out.forward != nil && !limits.Follows
 			return limits
 		},
 	})

@@ -51,6 +51,7 @@ type TimerLimits struct {
 	// only enqueues later ones, so that it can take over after a failover.
 	Follows bool
 	Master  Delivered
+	Acting  bool // this slave delivers through other masters while its own is down
 }
 
 // TimerDeps holds the dependencies of a Timer.
@@ -224,9 +225,10 @@ func (t *Timer) work(ctx context.Context) (wait time.Duration, err error) {
 	switch {
 	case limits.Follows:
 		t.copies = copySearch{} // an acting master cannot know that the master still has the copies
+		t.unrolled.loaded, t.unrolled.pending = false, nil
 		err = t.dropDelivered(limits.Master.BeforeMs)
 	case !limits.StopFire:
-		if err = t.rollUnrolled(ctx); err == nil {
+		if err = t.rollUnrolled(limits.Acting); err == nil {
 			err = t.fireDue(ctx)
 		}
 	}
@@ -256,7 +258,7 @@ func (t *Timer) idle(limits TimerLimits) time.Duration {
 	if t.dirty && t.saving == nil {
 		wait = t.saveWait(limits.SaveEvery)
 	}
-	if startMs, ok := t.wheel.next(); ok || limits.StopEnter {
+	if startMs, ok := t.wheel.next(); ok || limits.StopEnter || len(t.unrolled.pending) > 0 {
 		wait = min(wait, time.Second)
 		if ok && !limits.StopFire && !limits.Follows {
 			wait = min(wait, t.clock.Until(time.UnixMilli(t.nextEventMs(startMs, limits))))

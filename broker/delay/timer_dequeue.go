@@ -98,6 +98,7 @@ func (t *Timer) dropDelivered(masterMs int64) error {
 		}
 		t.closeSlot(startMs)
 	}
+	t.dirty = t.dirty || t.unrolled.size > 0 && masterMs > t.readMs // the checkpoint says which listed messages are delivered
 	t.readMs = max(t.readMs, masterMs)
 	if t.unrolled.size > 0 && t.unrolled.lastDueMs < masterMs {
 		return t.unrolled.remove()

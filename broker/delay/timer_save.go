@@ -20,6 +20,7 @@ type snapshot struct {
 	logFiles     []logFile       // the timer log files with new entries
 	slots        map[int64]*slot // the changed slots by tick; nil for a delivered one
 	keepFrom     int64           // after the save, no slot refers to the timer log before this position
+	allRolled    bool            // after the save, config/timerunrolled is no longer needed
 	done         chan error      // receives the result
 }
 
@@ -44,6 +45,7 @@ func (t *Timer) startSave(ctx context.Context) error {
 	s := &snapshot{
 		state:        checkpoint{readMs: t.readMs, logPos: t.entries.tail, next: t.next, version: t.saved.version},
 		commitLogEnd: t.log.Marks().Appended, logFiles: files, slots: t.wheel.takeChanges(), done: make(chan error, 1),
+		allRolled: t.unrolled.allRolled(),
 	}
 	if len(t.entries.bases) > 1 {
 		s.keepFrom = t.wheel.oldest(s.state.logPos)
@@ -85,7 +87,10 @@ func (t *Timer) awaitSave() error {
 	}
 	s.state.version = t.saved.version // syncVersion may have changed it meanwhile
 	t.saved = s.state
-	return t.entries.deleteBefore(s.keepFrom)
+	if s.allRolled && t.unrolled.allRolled() {
+		err = t.unrolled.remove()
+	}
+	return errors.Join(err, t.entries.deleteBefore(s.keepFrom))
 }
 
 // saveIfDue applies the result of a finished save, and starts the next one when it is due.

@@ -7,7 +7,7 @@
 package delay
 
 import (
-	"context"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -32,21 +32,46 @@ type unrolledList struct {
 	name      string
 	size      int64 // bytes in the file
 	lastDueMs int64 // after this time, no listed message is needed
+
+	loaded  bool              // this Broker delivers, and has read the file into pending
+	pending []unrolledMessage // the messages that it has yet to roll, by due time
 }
 
-// read returns the commit log offsets in the file, which may be missing.
-func (l *unrolledList) read() (phyOffsets []int64, err error) {
+type unrolledMessage struct{ phyOffset, dueMs int64 }
+
+// read returns the messages in the file, which may be missing.
+func (l *unrolledList) read() (listed []unrolledMessage, err error) {
 	b, err := vfs.ReadFile(l.fs, l.name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w", l.name, err)
 	}
 	l.size = int64(len(b) - len(b)%unrolledRecordBytes)
 	for record := range slices.Chunk(b[:l.size], unrolledRecordBytes) {
-		phyOffsets = append(phyOffsets, int64(binary.BigEndian.Uint64(record)))
-		l.lastDueMs = max(l.lastDueMs, int64(binary.BigEndian.Uint64(record[8:])))
+		m := unrolledMessage{int64(binary.BigEndian.Uint64(record)), int64(binary.BigEndian.Uint64(record[8:]))}
+		listed, l.lastDueMs = append(listed, m), max(l.lastDueMs, m.dueMs)
 	}
-	return phyOffsets, nil
+	return listed, nil
 }
+
+// load fills pending with the messages that are due at deliveredMs or later, unless it has done so before.
+func (l *unrolledList) load(deliveredMs int64) error {
+	if l.loaded || l.size == 0 {
+		return nil
+	}
+	listed, err := l.read()
+	if err != nil {
+		return err
+	}
+	listed = slices.DeleteFunc(listed, func(m unrolledMessage) bool { return m.dueMs < deliveredMs })
+	slices.SortFunc(listed, func(a, b unrolledMessage) int {
+		return cmp.Or(cmp.Compare(a.dueMs, b.dueMs), cmp.Compare(a.phyOffset, b.phyOffset))
+	})
+	l.loaded, l.pending = true, slices.Compact(listed)
+	return nil
+}
+
+// allRolled reports whether the file can be removed once the commit log is flushed.
+func (l *unrolledList) allRolled() bool { return l.loaded && len(l.pending) == 0 }
 
 // add appends records and fsyncs them. It can be retried after an error.
 func (l *unrolledList) add(records []byte, lastDueMs int64) error {
@@ -72,7 +97,7 @@ func (l *unrolledList) remove() error {
 	if err := l.fs.Remove(l.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	l.size, l.lastDueMs = 0, 0
+	l.size, l.lastDueMs, l.loaded = 0, 0, false
 	return nil
 }
 
@@ -107,30 +132,32 @@ func (t *Timer) listUnrolled(startMs, masterMs int64) error {
 	return t.unrolled.add(records, lastDueMs)
 }
 
-// rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. It can be retried
-// after an error.
-func (t *Timer) rollUnrolled(ctx context.Context) error {
-	if t.unrolled.size == 0 {
-		return nil
-	}
-	phyOffsets, err := t.unrolled.read()
-	if err != nil {
+// rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. An acting master
+// rolls a message only when it is due, because the master may return and still have it. After an error, the next
+// iteration continues with the same message; other scheduled messages are delivered meanwhile.
+func (t *Timer) rollUnrolled(acting bool) error {
+	l := &t.unrolled
+	if err := l.load(t.readMs); err != nil {
 		return err
 	}
-	slices.Sort(phyOffsets)
-	for _, phyOffset := range slices.Compact(phyOffsets) {
-		m, _, err := t.awaitsRoll(phyOffset, t.readMs)
-		if m != nil {
+	for ; len(l.pending) > 0 && (!acting || l.pending[0].dueMs <= t.nowMs()); l.pending = l.pending[1:] {
+		m, dueMs, err := t.awaitsRoll(l.pending[0].phyOffset, 0)
+		if m != nil && !t.deliveredBeforeStart(m, dueMs) {
 			err = t.roll(m, t.floor(m.StoreTimestampMs))
 		}
 		if err != nil {
-			return err
+			t.logger.Error().Err(err).Int64("phyOffset", l.pending[0].phyOffset).Msg("failed to roll a scheduled message of the previous master, retrying")
+			break
 		}
 	}
-	if err := t.log.AwaitFlush(context.WithoutCancel(ctx), t.log.Marks().Appended); err != nil {
-		return err
-	}
-	return t.unrolled.remove()
+	t.dirty = t.dirty || l.allRolled() && t.saving == nil // the next save removes the file
+	return nil
+}
+
+// deliveredBeforeStart reports whether the previous master has delivered m after its last checkpoint.
+func (t *Timer) deliveredBeforeStart(m *message.Message, dueMs int64) bool {
+	out, _ := toRealQueue(m)
+	return out != nil && dueMs <= t.copies.openedMs && t.copies.take(m, realQueue{out.Topic, out.QueueID})
 }
 
 // awaitsRoll returns the scheduled message at phyOffset and its due time, if it is due at deliveredMs or later and the

@@ -3,6 +3,7 @@
 package delay
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -17,12 +18,16 @@ import (
 // sharedLog is the commit log of a master and its slave. Rolled messages return to its timer queue.
 type sharedLog struct {
 	timerQueue
-	clock clockwork.Clock
+	clock   clockwork.Clock
+	rollErr error // if set, rolls fail
 }
 
 func (l *sharedLog) Put(m *message.Message) (store.Receipt, error) {
 	if m.Topic != message.TimerTopic {
 		return l.timerQueue.Put(m)
+	}
+	if l.rollErr != nil {
+		return store.Receipt{}, l.rollErr
 	}
 	m.QueueOffset, m.PhyOffset, m.StoreTimestampMs = int64(len(l.waiting)), int64(1000*len(l.waiting)), l.clock.Now().UnixMilli()
 	l.waiting = append(l.waiting, m)
@@ -38,71 +43,120 @@ func (l *sharedLog) QueryIndex(_, key string, _ int, _, _ int64) (phyOffsets []i
 	return phyOffsets, 0, 0, nil
 }
 
-// A is master, then B, then A again. B has enqueued the messages later than A, so A drops its roll slot first.
-func TestAFailbackLosesNoRolledMessage(t *testing.T) {
-	const hour = time.Hour
-	for name, c := range map[string]struct {
-		due, failback time.Duration
-		restart       bool
-		sent          int
-	}{
-		"B would not have rolled":      {48 * hour, 30 * hour, false, 1},
-		"the same with a restart of A": {48 * hour, 30 * hour, true, 1},
-		"the same message sent twice":  {48 * hour, 30 * hour, false, 2},
-		"B has delivered":              {48 * hour, 50 * hour, true, 1},
-		"B has yet to roll":            {100 * hour, 49 * hour, true, 1},
-		"B has rolled":                 {100 * hour, 52 * hour, true, 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			start := time.UnixMilli(1_700_000_000_000)
-			clock := clockwork.NewFakeClockAt(start)
-			log := &sharedLog{timerQueue{put: map[string]int{}}, clock}
-			open := func(disk vfs.FS) *Timer {
-				require.NoError(t, disk.MkdirAll("/store"))
-				timer := newTestTimer(disk, &log.timerQueue, clock)
-				timer.log, timer.index = log, log
-				require.NoError(t, timer.Open())
-				return timer
-			}
-			work := func(timer *Timer, limits TimerLimits) {
-				timer.limits = func() TimerLimits { return limits }
-				_, err := timer.work(t.Context())
-				require.NoError(t, err)
-			}
-			runUntil := func(until time.Duration, master, slave *Timer) {
-				for clock.Since(start) < until {
-					clock.Advance(hour / 2)
-					work(master, TimerLimits{})
-					work(slave, TimerLimits{Follows: true, Master: Delivered{BeforeMs: master.readMs, Next: master.next}})
-				}
-			}
-			diskA := vfs.NewMem()
-			a, b := open(diskA), open(vfs.NewMem())
-			for i := range c.sent {
-				log.send(start.Add(c.due).UnixMilli())
-				log.waiting[i].Body = []byte("body")
-				log.waiting[i].SetProperty(message.PropUniqKey, "KEY")
-			}
-			work(a, TimerLimits{})
-			clock.Advance(2 * hour)
-			runUntil(10*hour, a, b)
-			runUntil(c.failback, b, a)
-			if c.restart {
-				require.NoError(t, a.Close())
-				diskA = diskA.Clone()
-				a = open(diskA)
-			}
-			if c.failback < c.due {
-				runUntil(c.due-hour, a, b)
-				require.Empty(t, log.put)
-			}
-			runUntil(c.due+4*hour, a, b)
-			require.Equal(t, map[string]int{"body": c.sent}, log.put)
-			exists, err := vfs.Exists(diskA, "/store/config/timerunrolled")
-			require.NoError(t, err)
-			require.False(t, exists)
-			require.NoError(t, a.Close())
-			require.NoError(t, b.Close())
-		})
+// failback has two replicas. A is master first. B enqueues two hours later than A, so its roll slots are later.
+type failback struct {
+	t     *testing.T
+	start time.Time
+	clock *clockwork.FakeClock
+	log   *sharedLog
+	diskA *vfs.Mem
+	a, b  *Timer
+}
+
+func newFailback(t *testing.T) *failback {
+	f := &failback{t: t, start: time.UnixMilli(1_700_000_000_000), diskA: vfs.NewMem()}
+	f.clock = clockwork.NewFakeClockAt(f.start)
+	f.log = &sharedLog{timerQueue: timerQueue{put: map[string]int{}}, clock: f.clock}
+	f.a, f.b = f.open(f.diskA), f.open(vfs.NewMem())
+	t.Cleanup(func() { require.NoError(t, errors.Join(f.a.Close(), f.b.Close())) })
+	return f
+}
+
+func (f *failback) open(disk vfs.FS) *Timer {
+	require.NoError(f.t, disk.MkdirAll("/store"))
+	timer := newTestTimer(disk, &f.log.timerQueue, f.clock)
+	timer.log, timer.index = f.log, f.log
+	require.NoError(f.t, timer.Open())
+	return timer
+}
+
+func (f *failback) send(body string, dueHours time.Duration) {
+	f.log.send(f.start.Add(dueHours * time.Hour).UnixMilli())
+	m := f.log.waiting[len(f.log.waiting)-1]
+	m.Body = []byte(body)
+	m.SetProperty(message.PropUniqKey, body)
+}
+
+func (f *failback) work(timer *Timer, limits TimerLimits) {
+	timer.limits = func() TimerLimits { return limits }
+	_, err := timer.work(f.t.Context())
+	require.NoError(f.t, err)
+}
+
+// run lets master deliver, and slave follow if there is one, until the given hour.
+func (f *failback) run(hours time.Duration, master *Timer, limits TimerLimits, slave *Timer) {
+	for f.clock.Since(f.start) < hours*time.Hour {
+		f.clock.Advance(time.Hour / 2)
+		f.work(master, limits)
+		if slave != nil {
+			f.work(slave, TimerLimits{Follows: true, Master: Delivered{BeforeMs: master.readMs, Next: master.next}})
+		}
 	}
+}
+
+// failOver makes B master from hour 10 until the given hour, and then restarts A, as a promotion does.
+func (f *failback) failOver(hours time.Duration) {
+	f.work(f.a, TimerLimits{})
+	f.clock.Advance(2 * time.Hour)
+	f.run(10, f.a, TimerLimits{}, f.b)
+	f.run(hours, f.b, TimerLimits{}, f.a)
+	require.NoError(f.t, f.a.Close())
+	f.a = f.open(f.diskA)
+}
+
+func (f *failback) requireDelivered(want map[string]int) {
+	require.Equal(f.t, want, f.log.put)
+	exists, err := vfs.Exists(f.diskA, "/store/config/timerunrolled")
+	require.NoError(f.t, err)
+	require.False(f.t, exists)
+}
+
+func TestAFailbackNeitherLosesNorDuplicatesARolledMessage(t *testing.T) {
+	for _, hours := range []time.Duration{20, 30, 49, 52} {
+		f := newFailback(t)
+		f.send("B would not roll", 48)
+		f.send("sent twice", 48)
+		f.send("sent twice", 48)
+		f.send("both would roll", 100)
+		f.failOver(hours)
+		if f.run(47, f.a, TimerLimits{}, f.b); hours < 47 {
+			require.Empty(t, f.log.put)
+		}
+		f.run(104, f.a, TimerLimits{}, f.b)
+		f.requireDelivered(map[string]int{"B would not roll": 1, "sent twice": 2, "both would roll": 1})
+	}
+}
+
+// After A has dropped its last slot, B delivers one of the listed messages.
+func TestAListedMessageThatTheMasterHasDeliveredIsNotRolled(t *testing.T) {
+	f := newFailback(t)
+	f.send("first", 48)
+	f.send("second", 50)
+	f.failOver(49)
+	require.Equal(t, map[string]int{"first": 1}, f.log.put)
+	f.run(52, f.a, TimerLimits{}, nil)
+	f.requireDelivered(map[string]int{"first": 1, "second": 1})
+}
+
+func TestAFailingRollOfAListedMessageDelaysNoOther(t *testing.T) {
+	f := newFailback(t)
+	f.send("listed", 48)
+	f.send("other", 40)
+	f.failOver(30)
+	f.log.rollErr = errors.New("injected error")
+	f.run(50, f.a, TimerLimits{}, nil)
+	require.Equal(t, map[string]int{"other": 1}, f.log.put)
+	f.log.rollErr = nil
+	f.run(52, f.a, TimerLimits{}, nil)
+	f.requireDelivered(map[string]int{"listed": 1, "other": 1})
+}
+
+func TestAnActingMasterRollsAListedMessageOnlyWhenItIsDue(t *testing.T) {
+	f := newFailback(t)
+	f.send("listed", 48)
+	f.failOver(30)
+	f.run(47, f.a, TimerLimits{Acting: true}, nil)
+	require.Len(t, f.log.waiting, 1)
+	f.run(50, f.a, TimerLimits{Acting: true}, nil)
+	f.requireDelivered(map[string]int{"listed": 1})
 }
