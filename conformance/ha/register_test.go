@@ -29,11 +29,19 @@ func brokerAtJavaNameServer(t *testing.T, kind target.Kind, names map[string]str
 func TestARestartedJava4NameServerGetsAllTopics(t *testing.T) {
 	t.Parallel()
 	p := brokerAtJavaNameServer(t, target.Java4, nil)
+	// A registration has several requests. It has ended once the route of a later topic appears.
+	awaitRegistration := func(laterTopic string) {
+		require.NoError(t, p.CreateTopic(laterTopic, 1))
+		require.NoError(t, p.WaitRoute(laterTopic))
+	}
 	require.NoError(t, p.CreateTopic("Orders", 1))
+	require.NoError(t, p.WaitRoute("Orders"))
+	awaitRegistration("Carts")
 	require.NoError(t, p.Names.Kill())
 	require.NoError(t, p.Names.Start())
 	require.NoError(t, p.CreateTopic("Payments", 1))
 	require.NoError(t, p.WaitRoute("Orders"))
+	awaitRegistration("Returns")
 
 	p.must(&target.Cluster{Broker: p.Names}, protocol.NewRequest(protocol.WipeWritePermOfBroker, &protocol.WipeWritePermHeader{BrokerName: "broker-b"}))
 	require.NoError(t, p.CreateTopic("Refunds", 1))
