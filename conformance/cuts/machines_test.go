@@ -125,6 +125,7 @@ func (w *testbed) configure(name string, keys map[string]string) {
 		"namesrvAddr": w.Addr(first) + ":9876;" + w.Addr(second) + ":9876", "mappedFileSizeCommitLog": "1048576",
 		"storePathRootDir": filepath.Join(m.dir, "store"), "storePathCommitLog": filepath.Join(m.dir, "store", "commitlog"),
 		"haSendHeartbeatInterval": "300", "haHousekeepingInterval": "1500", "slaveReadEnable": "true",
+		"cleanFileForciblyEnable": "false", // a full disk must not delete old segments, because the tests compare whole logs
 	}
 	if m.java {
 		maps.Copy(all, target.QuietJavaBroker)
