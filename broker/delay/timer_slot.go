@@ -106,8 +106,8 @@ func (t *Timer) loadStep(s *openSlot) error {
 func (t *Timer) walkSpan(s *openSlot) error {
 	pos, broken := s.unwalked.last, false
 	for n := 0; n < spanEntries && pos > s.unwalked.stop; n++ {
-		e, err := t.entries.read(pos)
-		if broken = errors.Is(err, errNoEntry) || err == nil && t.floor(e.dueMs()) != s.startMs; broken {
+		e, err := t.slotEntry(s.startMs, pos)
+		if broken = errors.Is(err, errNoEntry); broken {
 			t.logger.Error().Int64("position", pos).Int64("dueMs", s.startMs).Msg("timer wheel points to an invalid timer log entry: scheduled messages due at this time may be lost")
 			break
 		}
@@ -125,6 +125,15 @@ func (t *Timer) walkSpan(s *openSlot) error {
 		s.unloaded, s.walked, s.unwalked = append(s.unloaded, s.walked...), s.walked[:0], span{}
 	}
 	return nil
+}
+
+// slotEntry reads the timer log entry at pos. It returns errNoEntry unless that belongs to the slot at startMs.
+func (t *Timer) slotEntry(startMs, pos int64) (logEntry, error) {
+	e, err := t.entries.read(pos)
+	if err == nil && t.floor(e.dueMs()) != startMs {
+		err = errNoEntry
+	}
+	return e, err
 }
 
 // addRecall reads a recall message and adds the key of its target to s.recalled.

@@ -73,8 +73,14 @@ func (l *unrolledList) load(deliveredMs int64) error {
 // allRolled reports whether the file can be removed once the commit log is flushed.
 func (l *unrolledList) allRolled() bool { return l.loaded && len(l.pending) == 0 }
 
-// add appends records and fsyncs them. It can be retried after an error.
-func (l *unrolledList) add(records []byte, lastDueMs int64) error {
+// add appends messages to the file and fsyncs it. It can be retried after an error.
+func (l *unrolledList) add(messages []unrolledMessage) error {
+	var records []byte
+	for _, m := range messages {
+		records = binary.BigEndian.AppendUint64(records, uint64(m.phyOffset))
+		records = binary.BigEndian.AppendUint64(records, uint64(m.dueMs))
+		l.lastDueMs = max(l.lastDueMs, m.dueMs)
+	}
 	if err := vfs.MkdirAllSync(l.fs, path.Dir(l.name)); err != nil {
 		return err
 	}
@@ -88,7 +94,7 @@ func (l *unrolledList) add(records []byte, lastDueMs int64) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("%s: %w", l.name, err)
 	}
-	l.size, l.lastDueMs = l.size+int64(len(records)), max(l.lastDueMs, lastDueMs)
+	l.size += int64(len(records))
 	return nil
 }
 
@@ -104,11 +110,10 @@ func (l *unrolledList) remove() error {
 // listUnrolled lists the messages of the slot at startMs that the master, which has delivered everything before
 // masterMs, has yet to roll.
 func (t *Timer) listUnrolled(startMs, masterMs int64) error {
-	var records []byte
-	var lastDueMs int64
+	var unrolled []unrolledMessage
 	for pos := t.wheel.last(startMs); pos >= 0; {
-		e, err := t.entries.read(pos)
-		if errors.Is(err, errNoEntry) || err == nil && t.floor(e.dueMs()) != startMs {
+		e, err := t.slotEntry(startMs, pos)
+		if errors.Is(err, errNoEntry) {
 			break // the rest of the slot is unreadable, also for a delivery
 		}
 		if err != nil {
@@ -122,14 +127,13 @@ func (t *Timer) listUnrolled(startMs, masterMs int64) error {
 			return err
 		}
 		if m != nil {
-			records = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(records, uint64(e.phyOffset)), uint64(dueMs))
-			lastDueMs = max(lastDueMs, dueMs)
+			unrolled = append(unrolled, unrolledMessage{e.phyOffset, dueMs})
 		}
 	}
-	if records == nil {
+	if unrolled == nil {
 		return nil
 	}
-	return t.unrolled.add(records, lastDueMs)
+	return t.unrolled.add(unrolled)
 }
 
 // rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. An acting master
