@@ -90,11 +90,10 @@ func (b *Broker) deleteGroup(ctx context.Context, _ *remoting.Call, req *protoco
 		return nil, nil
 	}
 	topics := b.offsets.TopicsOf(req.GroupName)
+	var err error
 	if len(topics) > 0 { // a tombstone keeps the group's in-flight POP messages from reaching a new group of that name
 		marks := b.store.Marks()
-		if err := b.topics.Remove(popservice.GroupTombstone(req.GroupName), marks.Min, marks.Appended); err != nil {
-			return nil, err
-		}
+		err = b.topics.Remove(popservice.GroupTombstone(req.GroupName), marks.Min, marks.Appended)
 	}
 	b.lite.ForgetIf(func(group, _ string) bool { return group == req.GroupName }) // first, so that no ack commits again
 	b.offsets.DeleteGroup(req.GroupName)
@@ -111,7 +110,7 @@ func (b *Broker) deleteGroup(ctx context.Context, _ *remoting.Call, req *protoco
 		}
 		b.registrar.Announce(ctx)
 	}
-	return nil, b.saveProgress()
+	return nil, errors.Join(err, b.saveProgress())
 }
 
 // groupForbidden responds with whether a group may read a topic, after applying the request's readable field, if set.

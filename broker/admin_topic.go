@@ -237,6 +237,7 @@ func (b *Broker) popRetryTopics(topic, group string) (names []string) {
 	}
 	for _, name := range []string{message.PopRetryTopic(topic, group), message.PopRetryTopicV2(topic, group)} {
 		_, exists := b.topics.Get(name)
+		exists = exists || len(b.store.Queues(name)) > 0 // an earlier deletion has failed
 		if _, ownedByOtherGroup := b.groups.Get(strings.TrimPrefix(name, message.RetryPrefix)); exists && !ownedByOtherGroup {
 			names = append(names, name)
 		}
@@ -248,13 +249,12 @@ func (b *Broker) removeTopics(names []string) error {
 	if err := b.topics.Delete(names...); err != nil {
 		return err
 	}
+	var err error
 	for _, name := range names {
-		if err := b.removeQueues(name); err != nil {
-			return err
-		}
+		err = errors.Join(err, b.removeQueues(name))
 		b.stats.Forget(name)
 	}
-	return b.static.Delete(names...)
+	return errors.Join(err, b.static.Delete(names...))
 }
 
 // allTopicConfig returns all topics, or one page of them for newer admin tools. If the topic table has changed since

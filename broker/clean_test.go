@@ -210,26 +210,46 @@ func TestADeletedFileIsHeldUntilTheWriteDeadline(t *testing.T) {
 	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "y").Code)
 }
 
-// The tombstone cannot be written at first. Without it, recovery would restore the deleted message.
+// A step of the deletion fails at first. Without the tombstones, recovery would restore the deleted messages.
 func TestARetriedTopicDeletionSurvivesARebuild(t *testing.T) {
-	disk := vfs.NewMem()
-	b := newBroker(t, disk, clockwork.NewRealClock(), nil)
-	w := dial(t, b, "10911")
-	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "deleted").Code)
-	disk.SetFault(func(op vfs.Op) error {
-		if _, listed := b.topics.Get("T"); !listed && strings.Contains(op.Name, "topics.json") {
-			return vfs.FullDisk(op)
-		}
-		return nil
-	})
-	require.Equal(t, protocol.SystemError, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
-	disk.SetFault(nil)
-	require.Equal(t, protocol.Success, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
-	require.NoError(t, b.stop())
+	const retryTopic = "%RETRY%G_T"
+	for _, failing := range []string{"topics.json", "consumequeue/T", "consumequeue/" + retryTopic} {
+		t.Run(failing, func(t *testing.T) {
+			disk := vfs.NewMem()
+			b := newBroker(t, disk, clockwork.NewRealClock(), nil)
+			require.NoError(t, b.groups.Put(&protocol.GroupConfig{GroupName: "G"}))
+			sendToBoth := func(body string) {
+				for _, topic := range []string{"T", retryTopic} {
+					require.Equal(t, protocol.Success, dial(t, b, "10911").call(protocol.SendMessage, sendFields(topic, ""), body).Code)
+				}
+			}
+			sendToBoth("deleted")
+			require.NoError(t, b.groups.Delete("G_T")) // the send has created it, as the owner of that retry topic
+			require.NoError(t, b.stop())               // writes the consume queues
+			b = newBroker(t, disk, clockwork.NewRealClock(), nil)
 
-	require.NoError(t, vfs.RemoveAll(disk, "/store/consumequeue"))
-	b = newBroker(t, disk, clockwork.NewRealClock(), nil)
-	w = dial(t, b, "10911")
-	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "new").Code)
-	require.Len(t, b.records("T"), 1)
+			w := dial(t, b, "10911")
+			disk.SetFault(func(op vfs.Op) error {
+				if _, listed := b.topics.Get("T"); !listed && op.Changes() && strings.Contains(op.Name, failing) {
+					return vfs.GoneDisk(op)
+				}
+				return nil
+			})
+			require.Equal(t, protocol.SystemError, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
+			disk.SetFault(nil)
+			require.Equal(t, protocol.Success, w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
+			require.Contains(t, b.topics.Removed(), "T")
+			require.Contains(t, b.topics.Removed(), retryTopic)
+			left, err := vfs.Exists(disk, "/store/consumequeue/T")
+			require.NoError(t, err)
+			require.False(t, left)
+			require.NoError(t, b.stop())
+
+			require.NoError(t, vfs.RemoveAll(disk, "/store/consumequeue"))
+			b = newBroker(t, disk, clockwork.NewRealClock(), nil)
+			sendToBoth("new")
+			require.Len(t, b.records("T"), 1)
+			require.Len(t, b.records(retryTopic), 1)
+		})
+	}
 }

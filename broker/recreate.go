@@ -4,6 +4,8 @@
 
 package broker
 
+import "errors"
+
 // removeQueues deletes a topic's queues and all consumer offsets for them.
 func (b *Broker) removeQueues(topic string) error {
 	if b.isLightQueue(topic) {
@@ -12,17 +14,14 @@ func (b *Broker) removeQueues(topic string) error {
 	if err := b.deleteLiteTopics(topic); err != nil {
 		return err
 	}
-	queueIDs, marks := b.store.Queues(topic), b.store.Marks()
-	b.positions.TopicDeleted(topic, queueIDs)
+	b.positions.TopicDeleted(topic, b.store.Queues(topic))
 	b.pops.ForgetIf(func(_, popped string) bool { return popped == topic })
 	b.lite.ForgetIf(func(_, parent string) bool { return parent == topic })
-	if err := b.store.DeleteTopic(topic); err != nil {
-		return err
+	logEnd, err := b.store.DeleteTopicQueues(topic)
+	if logEnd > 0 {
+		err = errors.Join(err, b.topics.Remove(topic, b.store.Marks().Min, logEnd))
 	}
-	if len(queueIDs) == 0 {
-		return b.topics.RetryRemove(topic, marks.Min)
-	}
-	return b.topics.Remove(topic, marks.Min, marks.Appended)
+	return err
 }
 
 // resetQueueOffsets resets all consumer groups of a queue to offset 0.

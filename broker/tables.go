@@ -168,9 +168,11 @@ func (b *Broker) repairOffsets() {
 	}
 }
 
-// saveProgress persists consumer offsets and ordered POP state after an admin request changed them. Client commits can
-// wait for the periodic save: losing them only causes redelivery.
-func (b *Broker) saveProgress() error { return errors.Join(b.offsets.Save(), b.pops.Orders().Save()) }
+// saveProgress persists consumer offsets, ordered POP state and pending tombstones after an admin request changed them.
+// Client commits can wait for the periodic save: losing them only causes redelivery.
+func (b *Broker) saveProgress() error {
+	return errors.Join(b.topics.SaveRemoved(), b.offsets.Save(), b.pops.Orders().Save())
+}
 
 // checkMounted keeps a Broker that started before its volume was mounted from overwriting the metadata on the volume.
 func (b *Broker) checkMounted() error {

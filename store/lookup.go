@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// lookup.go: consume queue lookups (offset ranges, offset by time, store times) and the deletion of a topic's queues.
+// lookup.go: consume queue lookups (offset ranges, offset by time, store times).
 // Java: ConsumeQueueStore, ConsumeQueue.getOffsetInQueueByTime.
 
 package store
 
 import (
 	"errors"
-	"io/fs"
-	"path"
-	"slices"
 
 	"rocketd/protocol/message"
 	"rocketd/vfs"
@@ -149,86 +146,4 @@ func (s *Store) OffsetFrom(topic string, queueID int32, phyOffset int64) int64 {
 		return 0
 	}
 	return q.offsetFrom(phyOffset, s.visibleEnd(q))
-}
-
-// DeleteTopic deletes the consume queues of a topic, in memory and on disk. The records stay in the commit log until
-// retention deletes their segments.
-func (s *Store) DeleteTopic(topic string) error {
-	if s.light.owns(topic) {
-		for q, ok := s.LightQueue(topic); ok; q, ok = s.LightQueue(topic) {
-			if deleted, err := s.DeleteLightQueues([]LightQueue{q}); err != nil || len(deleted) > 0 {
-				return err
-			}
-		}
-		return nil
-	}
-	if !message.SafeName(topic) {
-		return ErrMessageIllegal
-	}
-	return s.deleteQueues(topic, func(*queue) bool { return true })
-}
-
-// DropBefore deletes the consume queues of a topic whose messages all precede phyOffset in the commit log.
-func (s *Store) DropBefore(topic string, phyOffset int64) error {
-	old := func(q *queue) bool {
-		u, ok := q.entry(q.end.Load() - 1)
-		return ok && u.valid() && !u.isBlank() && u.phyOffset < phyOffset
-	}
-	for _, q := range s.queues.topic(topic) {
-		if old(q) {
-			return s.deleteQueues(topic, old)
-		}
-	}
-	return nil
-}
-
-func (s *Store) deleteQueues(topic string, match func(q *queue) bool) error {
-	s.dispatch.mu.Lock()
-	defer s.dispatch.mu.Unlock()
-	if err := s.invalidateList(); err != nil {
-		return err
-	}
-	s.log.mu.Lock()
-	queues := s.queues.remove(topic, match)
-	isGone := func(q *queue) bool { return q.deleted }
-	for _, q := range queues {
-		q.deleted = true
-		s.tailEntries.Add(q.written - q.end.Load())
-	}
-	s.dirty = slices.DeleteFunc(s.dirty, isGone)
-	s.dispatch.taken = slices.DeleteFunc(s.dispatch.taken, isGone)
-	s.log.mu.Unlock()
-
-	for _, q := range queues {
-		if err := q.files.close(); err != nil {
-			return err
-		}
-	}
-	if len(queues) == 0 {
-		return nil
-	}
-	for _, q := range queues {
-		if q.files.ext != nil {
-			if err := vfs.RemoveAll(s.disk, q.files.ext.files.dir); err != nil {
-				return err
-			}
-		}
-	}
-	topicDir := path.Join(s.queues.dir, topic)
-	if len(s.queues.topic(topic)) == 0 {
-		if err := vfs.RemoveAll(s.disk, topicDir); err != nil {
-			return err
-		}
-		return s.disk.SyncDir(s.queues.dir)
-	}
-	for _, q := range queues {
-		if err := vfs.RemoveAll(s.disk, q.files.dir); err != nil {
-			return err
-		}
-	}
-	// the directory is missing if no queue was written yet
-	if err := s.disk.SyncDir(topicDir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

@@ -7,6 +7,7 @@
 package meta
 
 import (
+	"errors"
 	"maps"
 	"sync"
 
@@ -21,7 +22,7 @@ type Topics struct {
 	light     bool // see EnableLightQueues
 	removedMu sync.Mutex
 	removed   map[string]int64 // tombstones: deleted topic -> commit log offset at its deletion; copy on write
-	unsaved   sync.Map         // likewise, for the tombstones that could not be written
+	pending   map[string]int64 // the next value of removed if it could not be written, or nil
 }
 
 // NewTopics returns an empty table backed by f.
@@ -48,27 +49,27 @@ func (t *Topics) Mark() string {
 }
 
 // Remove persists a tombstone for a topic's messages below the commit log offset end. It also drops the tombstones at
-// or below first, the start of the commit log.
+// or below first, the start of the commit log. After an error the change stays pending, like that of an entry.
 func (t *Topics) Remove(topic string, first, end int64) error {
-	t.unsaved.Store(topic, end)
-	err := t.changeRemoved(func(removed map[string]int64) {
+	return t.changeRemoved(func(removed map[string]int64) {
 		maps.DeleteFunc(removed, func(_ string, end int64) bool { return end <= first })
 		removed[topic] = end
 	})
-	if err == nil {
-		t.unsaved.CompareAndDelete(topic, end)
-	}
-	return err
 }
 
-// RetryRemove repeats a Remove of the topic that has failed, if there is one.
-func (t *Topics) RetryRemove(topic string, first int64) error {
-	stored, _ := t.unsaved.Load(topic)
-	if end, ok := stored.(int64); ok {
-		return t.Remove(topic, first, end)
+// SaveRemoved persists the tombstones that could not be written before, if there are any.
+func (t *Topics) SaveRemoved() error {
+	t.removedMu.Lock()
+	saved := t.pending == nil
+	t.removedMu.Unlock()
+	if saved {
+		return nil
 	}
-	return nil
+	return t.changeRemoved(func(map[string]int64) {})
 }
+
+// Save is Records.Save, and also persists pending tombstones.
+func (t *Topics) Save() error { return errors.Join(t.SaveRemoved(), t.Records.Save()) }
 
 // CutRemoved lowers tombstones to logEnd after the commit log was truncated, so that they do not cover new messages.
 func (t *Topics) CutRemoved(logEnd int64) error {
@@ -91,16 +92,22 @@ func (t *Topics) changeRemoved(edit func(removed map[string]int64)) error {
 	t.removedMu.Lock()
 	defer t.removedMu.Unlock()
 	next := map[string]int64{}
-	maps.Copy(next, t.removed)
+	if t.pending != nil {
+		next = t.pending
+	} else {
+		maps.Copy(next, t.removed)
+	}
 	if edit(next); maps.Equal(next, t.removed) {
+		t.pending = nil
 		return nil
 	}
+	t.pending = next
 	text, err := fastjson.Marshal(next)
 	if err == nil {
 		err = t.PutAlso(text)
 	}
 	if err == nil {
-		t.removed = next
+		t.removed, t.pending = next, nil
 	}
 	return err
 }
