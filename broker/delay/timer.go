@@ -225,6 +225,7 @@ func (t *Timer) work(ctx context.Context) (wait time.Duration, err error) {
 	switch {
 	case limits.Follows:
 		t.copies = copySearch{} // an acting master cannot know that the master still has the copies
+		t.readMs = t.deliveredBeforeMs()
 		t.unrolled.loaded, t.unrolled.pending = false, nil
 		err = t.dropDelivered(limits.Master.BeforeMs)
 	case !limits.StopFire:

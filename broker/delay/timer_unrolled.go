@@ -15,6 +15,7 @@ import (
 	"math"
 	"path"
 	"slices"
+	"time"
 
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -35,6 +36,7 @@ type unrolledList struct {
 
 	loaded  bool              // this Broker delivers, and has read the file into pending
 	pending []unrolledMessage // the messages that it has yet to roll, by due time
+	retryAt time.Time         // after a failed roll, the earliest time for the next attempt
 }
 
 type unrolledMessage struct{ phyOffset, dueMs int64 }
@@ -137,12 +139,15 @@ func (t *Timer) listUnrolled(startMs, masterMs int64) error {
 }
 
 // rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. An acting master
-// rolls a message only when it is due, because the master may return and still have it. After an error, the next
-// iteration continues with the same message; other scheduled messages are delivered meanwhile.
+// rolls a message only when it is due, because the master may return and still have it. After an error it
+// continues with the same message after maxBackoff; other scheduled messages are delivered meanwhile.
 func (t *Timer) rollUnrolled(acting bool) error {
 	l := &t.unrolled
 	if err := l.load(t.readMs); err != nil {
 		return err
+	}
+	if t.clock.Now().Before(l.retryAt) {
+		return nil
 	}
 	for ; len(l.pending) > 0 && (!acting || l.pending[0].dueMs <= t.nowMs()); l.pending = l.pending[1:] {
 		m, dueMs, err := t.awaitsRoll(l.pending[0].phyOffset, 0)
@@ -151,11 +156,20 @@ func (t *Timer) rollUnrolled(acting bool) error {
 		}
 		if err != nil {
 			t.logger.Error().Err(err).Int64("phyOffset", l.pending[0].phyOffset).Msg("failed to roll a scheduled message of the previous master, retrying")
+			l.retryAt = t.clock.Now().Add(maxBackoff)
 			break
 		}
 	}
 	t.dirty = t.dirty || l.allRolled() && t.saving == nil // the next save removes the file
 	return nil
+}
+
+// deliveredBeforeMs returns the time before which all messages are delivered, including the listed ones.
+func (t *Timer) deliveredBeforeMs() int64 {
+	if len(t.unrolled.pending) == 0 {
+		return t.readMs
+	}
+	return min(t.readMs, t.floor(t.unrolled.pending[0].dueMs))
 }
 
 // deliveredBeforeStart reports whether the previous master has delivered m after its last checkpoint.

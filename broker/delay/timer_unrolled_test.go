@@ -20,13 +20,14 @@ type sharedLog struct {
 	timerQueue
 	clock   clockwork.Clock
 	rollErr error // if set, rolls fail
+	rolls   int   // attempts
 }
 
 func (l *sharedLog) Put(m *message.Message) (store.Receipt, error) {
 	if m.Topic != message.TimerTopic {
 		return l.timerQueue.Put(m)
 	}
-	if l.rollErr != nil {
+	if l.rolls++; l.rollErr != nil {
 		return store.Receipt{}, l.rollErr
 	}
 	m.QueueOffset, m.PhyOffset, m.StoreTimestampMs = int64(len(l.waiting)), int64(1000*len(l.waiting)), l.clock.Now().UnixMilli()
@@ -138,17 +139,35 @@ func TestAListedMessageThatTheMasterHasDeliveredIsNotRolled(t *testing.T) {
 	f.requireDelivered(map[string]int{"first": 1, "second": 1})
 }
 
-func TestAFailingRollOfAListedMessageDelaysNoOther(t *testing.T) {
-	f := newFailback(t)
-	f.send("listed", 48)
-	f.send("other", 40)
-	f.failOver(30)
-	f.log.rollErr = errors.New("injected error")
-	f.run(50, f.a, TimerLimits{}, nil)
-	require.Equal(t, map[string]int{"other": 1}, f.log.put)
-	f.log.rollErr = nil
-	f.run(52, f.a, TimerLimits{}, nil)
-	f.requireDelivered(map[string]int{"listed": 1, "other": 1})
+func TestAFailingRollOfAListedMessageDelaysNoOtherAndLosesNothing(t *testing.T) {
+	for name, interrupt := range map[string]func(f *failback){
+		"none": func(*failback) {},
+		"restart": func(f *failback) {
+			require.NoError(f.t, f.a.save(f.t.Context()))
+			require.NoError(f.t, f.a.Close())
+			f.a = f.open(f.diskA)
+		},
+		"slave": func(f *failback) { f.work(f.a, TimerLimits{Follows: true}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFailback(t)
+			f.send("listed", 48)
+			f.send("other", 40)
+			f.failOver(30)
+			f.send("later", 49)
+			f.log.rollErr = errors.New("injected error")
+			f.run(50, f.a, TimerLimits{}, nil)
+			require.Equal(t, map[string]int{"other": 1, "later": 1}, f.log.put)
+			attempts := f.log.rolls
+			f.work(f.a, TimerLimits{})
+			require.Equal(t, attempts, f.log.rolls, "the roll is retried without a backoff")
+
+			interrupt(f)
+			f.log.rollErr = nil
+			f.run(52, f.a, TimerLimits{}, nil)
+			f.requireDelivered(map[string]int{"listed": 1, "other": 1, "later": 1})
+		})
+	}
 }
 
 func TestAnActingMasterRollsAListedMessageOnlyWhenItIsDue(t *testing.T) {
