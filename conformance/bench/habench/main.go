@@ -24,7 +24,7 @@ var (
 	bin      = flag.String("bin", "build", "directory that contains mqtools")
 	count    = flag.Int("rounds", 3, "number of measured rounds")
 	withJava = flag.Bool("java", true, "also measure Java; if false, the page is not updated")
-	warmUp   = flag.Duration("warm-up", time.Minute, "duration of the warm-up load on each pair")
+	warmUp   = flag.Duration("warm-up", time.Minute, "duration of the warm-up load at -rate on each pair")
 	sends    = flag.Int("n", 200_000, "number of synchronously replicated 1 KiB messages")
 	pace     = flag.Int("rate", 20_000, "messages per second while replication lag and the master's CPU time are measured")
 	paceFor  = flag.Duration("d", 10*time.Second, "duration of each load at -rate")
@@ -75,7 +75,7 @@ func run() (err error) {
 			return startErr
 		}
 		pairs = append(pairs, p)
-		if _, err := p.load("send", "-d", warmUp.String()); err != nil {
+		if _, err := p.load("send", "-r", strconv.Itoa(*pace), "-d", warmUp.String()); err != nil {
 			return err
 		}
 	}
@@ -97,15 +97,22 @@ func run() (err error) {
 	return docpage.Insert(*doc, "bench-ha", summary(pairs[0], pairs[1]))
 }
 
-// fitBacklog reduces the backlog so that the run uses at most half of the free disk space.
+// fitBacklog reduces the backlog so that the run uses at most two thirds of the free disk space.
 func fitBacklog() error {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(os.TempDir(), &disk); err != nil {
 		return err
 	}
-	const stores = 4 // two pairs
-	free := int64(disk.Bavail) * disk.Bsize >> 20
-	*backlog = min(*backlog, int(free/2/stores)/max(*count, 1))
+	const (
+		stores      = 4    // two pairs
+		recordBytes = 1250 // of a 1 KiB message
+	)
+	paced := *warmUp + time.Duration(3**count)**paceFor
+	otherMiB := (*count**sends + int(paced.Seconds())**pace) * recordBytes >> 20
+	roomMiB := int(int64(disk.Bavail)*disk.Bsize>>20) * 2 / 3 / stores
+	if *backlog = min(*backlog, (roomMiB-otherMiB)*1024/recordBytes/max(*count, 1)); *backlog <= 0 {
+		return fmt.Errorf("%s has too little free space; reduce -rounds, -rate or -warm-up", os.TempDir())
+	}
 	return nil
 }
 
