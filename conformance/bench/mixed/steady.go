@@ -42,6 +42,7 @@ func measureMixed(c *target.Cluster) ([]row, error) {
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return nil, err
 	}
+	rounds.Settle()
 	cold := make(chan error, 1)
 	go func() {
 		r, err := load(c, "pull", "-t", coldTopic, "-r", strconv.Itoa(rate/coldShare))

@@ -68,12 +68,11 @@ func coldRounds(c *target.Cluster, floor benchrun.Server, rows coldRows) error {
 	// The sends must end before the read does. They only slow it down, so 0.8 of its undisturbed duration is safe.
 	d := max(time.Duration(0.8*alone.Seconds*float64(time.Second)), time.Second)
 	for range *count {
-		rounds.TouchMemory(touched)
+		rounds.Settle()
 		quiet, err := sendPaced(broker, d)
 		if err != nil {
 			return err
 		}
-		rounds.TouchMemory(touched)
 		fromMemory, warmRead, err := sendWhileReading(broker, broker, d, priorities{})
 		if err != nil {
 			return err
@@ -85,7 +84,7 @@ func coldRounds(c *target.Cluster, floor benchrun.Server, rows coldRows) error {
 		if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 			return err
 		}
-		rounds.TouchMemory(touched + *coldMiB<<20) // keeps the commit log out of never-used pages
+		rounds.Settle()
 		fromDisk, coldRead, err := sendWhileReading(broker, broker, d, priorities{})
 		if err != nil {
 			return err
@@ -118,7 +117,7 @@ func coldRounds(c *target.Cluster, floor benchrun.Server, rows coldRows) error {
 // in the page cache.
 func senderFirstRound(c *target.Cluster, d time.Duration, rows coldRows) error {
 	broker := serverOf(c)
-	rounds.TouchMemory(touched)
+	rounds.Settle()
 	quiet, err := sendPaced(broker, d, senderFirst.sender...)
 	if err != nil {
 		return err
@@ -130,7 +129,7 @@ func senderFirstRound(c *target.Cluster, d time.Duration, rows coldRows) error {
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return err
 	}
-	rounds.TouchMemory(touched + *coldMiB<<20)
+	rounds.Settle()
 	fromDisk, _, err := sendWhileReading(broker, broker, d, senderFirst)
 	if err != nil {
 		return err
@@ -145,7 +144,7 @@ func sendDuringFileReads(c *target.Cluster, floor benchrun.Server) (p99 float64,
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return 0, err
 	}
-	rounds.TouchMemory(touched + *coldMiB<<20)
+	rounds.Settle()
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- readLog(ctx, c) }()

@@ -53,7 +53,7 @@ func offsetRounds(broker benchrun.Server, table string, r *row) error {
 		return err
 	}
 	for range *count {
-		rounds.TouchMemory(touched)
+		rounds.Settle()
 		alone, err := sendPaced(broker, *sendFor)
 		if err != nil {
 			return err
