@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"rocketd/cmd/mqtools/bench"
+	"rocketd/conformance/bench/rounds"
 	"rocketd/conformance/target"
 )
 
@@ -89,7 +90,8 @@ func CleanResultOf(cmd *exec.Cmd) (*bench.Result, error) {
 }
 
 // DropLog evicts a Broker's commit log and a topic's consume queues from the page cache, so that the next read comes
-// from disk. It runs the dropcache program from the directory bin.
+// from disk. It runs the dropcache program from the directory bin, and waits until the host has reclaimed the freed
+// memory (rounds.Settle).
 func DropLog(bin string, c *target.Cluster, topic string) error {
 	args := []string{"-pid", strconv.Itoa(c.Broker.PID())}
 	for _, pattern := range []string{"commitlog/*", "consumequeue/" + topic + "/*/*"} {
@@ -102,5 +104,6 @@ func DropLog(bin string, c *target.Cluster, topic string) error {
 	if out, err := exec.Command(filepath.Join(bin, "dropcache"), args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("dropcache: %w: %s", err, out)
 	}
+	rounds.Settle()
 	return nil
 }

@@ -42,7 +42,6 @@ func measureMixed(c *target.Cluster) ([]row, error) {
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return nil, err
 	}
-	rounds.Settle()
 	cold := make(chan error, 1)
 	go func() {
 		r, err := load(c, "pull", "-t", coldTopic, "-r", strconv.Itoa(rate/coldShare))

@@ -84,7 +84,6 @@ func coldRounds(c *target.Cluster, floor benchrun.Server, rows coldRows) error {
 		if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 			return err
 		}
-		rounds.Settle()
 		fromDisk, coldRead, err := sendWhileReading(broker, broker, d, priorities{})
 		if err != nil {
 			return err
@@ -129,7 +128,6 @@ func senderFirstRound(c *target.Cluster, d time.Duration, rows coldRows) error {
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return err
 	}
-	rounds.Settle()
 	fromDisk, _, err := sendWhileReading(broker, broker, d, senderFirst)
 	if err != nil {
 		return err
@@ -144,7 +142,6 @@ func sendDuringFileReads(c *target.Cluster, floor benchrun.Server) (p99 float64,
 	if err := benchrun.DropLog(*bin, c, coldTopic); err != nil {
 		return 0, err
 	}
-	rounds.Settle()
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- readLog(ctx, c) }()
