@@ -152,7 +152,8 @@ func pulledQueues(t require.TestingT, brokers []*target.Cluster) (n int) {
 	return n
 }
 
-// startStreams runs Jobs.java until the test ends, and returns its stdin. Its output is in streams.log in c.Home.
+// startStreams runs Jobs.java until the test ends, and returns its stdin. Its output (streams.log) and any JVM crash log
+// are in c.Home.
 func startStreams(t *testing.T, c *target.Cluster, suffix string) io.Writer {
 	fetch := exec.Command("sh", "fetch.sh", "streams")
 	fetch.Stderr = os.Stderr
@@ -160,6 +161,7 @@ func startStreams(t *testing.T, c *target.Cluster, suffix string) io.Writer {
 	require.NoError(t, err)
 	home := t.TempDir()
 	cmd := exec.Command("java", slices.Concat(javaFlags, []string{"-Duser.home=" + home, "-Djava.io.tmpdir=" + home,
+		"-XX:ErrorFile=" + filepath.Join(c.Home, "hs_err_pid%p.log"),
 		"-cp", filepath.Join(strings.TrimSpace(string(lib)), "*"), "streams/rocketd/Jobs.java", c.Names.Addr, suffix})...)
 	log, err := os.Create(filepath.Join(c.Home, "streams.log"))
 	require.NoError(t, err)
@@ -169,10 +171,14 @@ func startStreams(t *testing.T, c *target.Cluster, suffix string) io.Writer {
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
-		assert.NoError(t, in.Close())
-		kill := time.AfterFunc(target.Patience, func() { _ = cmd.Process.Kill() })
-		defer kill.Stop()
-		assert.NoError(t, cmd.Wait())
+		// A normal exit would run RocksDB's native destructors while the jobs still use it.
+		assert.NoError(t, cmd.Process.Kill())
+		assert.EqualError(t, cmd.Wait(), "signal: killed", "the JVM exited before the test ended")
+		states, err := filepath.Glob("/tmp/rocksdb/*" + suffix + "_*")
+		assert.NoError(t, err)
+		for _, dir := range states {
+			assert.NoError(t, os.RemoveAll(dir))
+		}
 	})
 	return in
 }

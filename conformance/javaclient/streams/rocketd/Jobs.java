@@ -3,9 +3,7 @@
 package rocketd;
 
 import java.nio.charset.StandardCharsets;
-import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.List;
 import java.util.Properties;
 import org.apache.rocketmq.streams.core.RocketMQStream;
 import org.apache.rocketmq.streams.core.metadata.StreamConfig;
@@ -23,8 +21,6 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
  * jobs' names, which must be unique on the machine: the library keeps its state in /tmp/rocksdb/NAME.
  */
 public class Jobs {
-    static final List<RocketMQStream> running = new ArrayList<>();
-
     public static void main(String[] args) throws Exception {
         warmUp(args[0]);
         StreamBuilder count = new StreamBuilder("count" + args[1]);
@@ -46,8 +42,8 @@ public class Jobs {
             .sink("Joined", (key, row) -> bytes(row));
         start(join, args[0]);
 
+        // RocketMQStream.stop is not called: it closes RocksDB while a commit may still read it, which crashes the JVM.
         System.in.read();
-        running.forEach(RocketMQStream::stop);
         Runtime.getRuntime().halt(0);
     }
 
@@ -74,9 +70,7 @@ public class Jobs {
         p.put("rocketmq.namesrv.addr", nameServer);
         p.put(StreamConfig.TIME_TYPE, TimeType.EVENT_TIME);
         p.put(StreamConfig.IDLE_TIME_TO_FIRE_WINDOW, 3_600_000); // only event time closes a window
-        RocketMQStream stream = new RocketMQStream(job.build(), p);
-        running.add(stream);
-        stream.start();
+        new RocketMQStream(job.build(), p).start();
     }
 
     static String part(String text, int index) {
