@@ -237,7 +237,7 @@ func (b *Broker) popRetryTopics(topic, group string) (names []string) {
 	}
 	for _, name := range []string{message.PopRetryTopic(topic, group), message.PopRetryTopicV2(topic, group)} {
 		_, exists := b.topics.Get(name)
-		exists = exists || len(b.store.Queues(name)) > 0 // an earlier deletion has failed
+		exists = exists || b.store.HasQueues(name) // an earlier deletion has failed
 		if _, ownedByOtherGroup := b.groups.Get(strings.TrimPrefix(name, message.RetryPrefix)); exists && !ownedByOtherGroup {
 			names = append(names, name)
 		}

@@ -4,8 +4,6 @@
 
 package broker
 
-import "errors"
-
 // removeQueues deletes a topic's queues and all consumer offsets for them.
 func (b *Broker) removeQueues(topic string) error {
 	if b.isLightQueue(topic) {
@@ -17,11 +15,9 @@ func (b *Broker) removeQueues(topic string) error {
 	b.positions.TopicDeleted(topic, b.store.Queues(topic))
 	b.pops.ForgetIf(func(_, popped string) bool { return popped == topic })
 	b.lite.ForgetIf(func(_, parent string) bool { return parent == topic })
-	logEnd, err := b.store.DeleteTopicQueues(topic)
-	if logEnd > 0 {
-		err = errors.Join(err, b.topics.Remove(topic, b.store.Marks().Min, logEnd))
-	}
-	return err
+	return b.store.DeleteTopicQueues(topic, func(logEnd int64) error {
+		return b.topics.Remove(topic, b.store.Marks().Min, logEnd)
+	})
 }
 
 // resetQueueOffsets resets all consumer groups of a queue to offset 0.

@@ -44,6 +44,7 @@ type dispatcher struct {
 	keys     pendingKeys  // under mu: index keys taken over from the append path
 	space    tailSpace
 
+	leftovers      leftovers
 	listed         listing // under mu: state of the last queue list (rocketd.queues) that was written
 	listGeneration int64   // under mu: incremented whenever the queue list is invalidated
 }
@@ -172,8 +173,7 @@ func (s *Store) flushTails() error {
 	defer d.space.end()
 	for len(d.taken) > 0 {
 		last := len(d.taken) - 1
-		n, err := d.taken[last].flushTail(d.writeBuf)
-		left := s.tailEntries.Add(-n)
+		left, err := s.flushTail(d.taken[last])
 		if err != nil {
 			return err
 		}
@@ -182,6 +182,16 @@ func (s *Store) flushTails() error {
 		d.space.freed(left, s.config().QueueTailMaxUnits)
 	}
 	return nil
+}
+
+// flushTail writes the in-memory entries of one consume queue, and returns how many all queues have left. The caller
+// holds the dispatch lock.
+func (s *Store) flushTail(q *queue) (left int64, err error) {
+	if err := s.removeLeftovers(q.topic); err != nil {
+		return 0, err
+	}
+	n, err := q.flushTail(s.dispatch.writeBuf)
+	return s.tailEntries.Add(-n), err
 }
 
 // indexUpTo indexes the records between the dispatched offset and target.

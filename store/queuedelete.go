@@ -7,8 +7,10 @@ package store
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
+	"sync"
 
 	"rocketd/protocol/message"
 	"rocketd/vfs"
@@ -25,30 +27,38 @@ func (s *Store) DeleteTopic(topic string) error {
 		}
 		return nil
 	}
-	_, err := s.DeleteTopicQueues(topic)
-	return err
+	return s.DeleteTopicQueues(topic, func(int64) error { return nil })
 }
 
-// DeleteTopicQueues is DeleteTopic for a topic that is not a light queue. It also returns the commit log offset that
-// separates the deleted messages from later ones, or 0 if it has deleted no queue. That offset is valid despite an
-// error, after which another call removes the remaining files.
-func (s *Store) DeleteTopicQueues(topic string) (logEnd int64, err error) {
+// DeleteTopicQueues is DeleteTopic for a topic that is not a light queue. If the topic has anything to delete, it calls
+// record with the commit log offset that separates the deleted messages from later ones. The files are removed only
+// after record has succeeded, so a deletion that fails can be retried even after a restart.
+func (s *Store) DeleteTopicQueues(topic string, record func(logEnd int64) error) error {
 	if !message.SafeName(topic) {
-		return 0, ErrMessageIllegal
+		return ErrMessageIllegal
+	}
+	s.dispatch.mu.Lock()
+	found, logEnd, err := s.detachQueues(topic, func(*queue) bool { return true })
+	if err == nil && !found {
+		if found, err = vfs.Exists(s.disk, path.Join(s.queues.dir, topic)); found {
+			s.dispatch.leftovers.add(topic, nil)
+		}
+	}
+	s.dispatch.mu.Unlock()
+	if err != nil || !found {
+		return err
+	}
+	if err := record(logEnd); err != nil {
+		return err
 	}
 	s.dispatch.mu.Lock()
 	defer s.dispatch.mu.Unlock()
-	queues, logEnd, err := s.detachQueues(topic, func(*queue) bool { return true })
-	if err != nil {
-		return 0, err
-	}
-	if len(queues) == 0 {
-		if left, err := vfs.Exists(s.disk, path.Join(s.queues.dir, topic)); !left {
-			return 0, err
-		}
-		logEnd = 0
-	}
-	return logEnd, s.removeQueueFiles(topic, queues)
+	return s.removeLeftovers(topic)
+}
+
+// HasQueues reports whether a topic has consume queues, or files of deleted ones that could not be removed yet.
+func (s *Store) HasQueues(topic string) bool {
+	return len(s.queues.topic(topic)) > 0 || s.dispatch.leftovers.has(topic)
 }
 
 // DropBefore deletes the consume queues of a topic whose messages all precede phyOffset in the commit log.
@@ -68,22 +78,21 @@ func (s *Store) DropBefore(topic string, phyOffset int64) error {
 func (s *Store) deleteQueues(topic string, match func(q *queue) bool) error {
 	s.dispatch.mu.Lock()
 	defer s.dispatch.mu.Unlock()
-	queues, _, err := s.detachQueues(topic, match)
-	if len(queues) == 0 {
+	if _, _, err := s.detachQueues(topic, match); err != nil {
 		return err
 	}
-	return s.removeQueueFiles(topic, queues)
+	return s.removeLeftovers(topic)
 }
 
-// detachQueues removes the matching queues of a topic from memory, and returns them with the end of the commit log at
-// that moment. The caller holds s.dispatch.mu.
-func (s *Store) detachQueues(topic string, match func(q *queue) bool) (queues map[int32]*queue, logEnd int64, err error) {
+// detachQueues moves the matching queues of a topic from the queue table to the leftovers. It returns whether the topic
+// has leftovers now, and the end of the commit log at that moment. The caller holds s.dispatch.mu.
+func (s *Store) detachQueues(topic string, match func(q *queue) bool) (found bool, logEnd int64, err error) {
 	if err := s.invalidateList(); err != nil {
-		return nil, 0, err
+		return false, 0, err
 	}
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
-	queues = s.queues.remove(topic, match)
+	queues := slices.Collect(maps.Values(s.queues.remove(topic, match)))
 	isGone := func(q *queue) bool { return q.deleted }
 	for _, q := range queues {
 		q.deleted = true
@@ -91,12 +100,49 @@ func (s *Store) detachQueues(topic string, match func(q *queue) bool) (queues ma
 	}
 	s.dirty = slices.DeleteFunc(s.dirty, isGone)
 	s.dispatch.taken = slices.DeleteFunc(s.dispatch.taken, isGone)
-	return queues, s.log.appended.Load(), nil
+	if len(queues) > 0 {
+		s.dispatch.leftovers.add(topic, queues)
+	}
+	return s.dispatch.leftovers.has(topic), s.log.appended.Load(), nil
 }
 
-// removeQueueFiles removes the files of detached queues, and the topic's directories if it has no other queue. The
-// caller holds s.dispatch.mu.
-func (s *Store) removeQueueFiles(topic string, queues map[int32]*queue) (err error) {
+// leftovers holds, by topic, the deleted queues whose files are not removed yet. No queue of such a topic is written,
+// because a new one would inherit the old entries. No queue list is saved either, so that the next start finds the files.
+// Writers hold the dispatch lock.
+type leftovers struct {
+	mu      sync.Mutex
+	byTopic map[string][]*queue
+}
+
+func (l *leftovers) add(topic string, queues []*queue) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byTopic == nil {
+		l.byTopic = map[string][]*queue{}
+	}
+	l.byTopic[topic] = append(l.byTopic[topic], queues...)
+}
+
+func (l *leftovers) has(topic string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, ok := l.byTopic[topic]
+	return ok
+}
+
+func (l *leftovers) forget(topic string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.byTopic, topic)
+}
+
+// removeLeftovers removes the files of a topic's deleted queues, and the topic's directories if it has no other queue.
+// The caller holds s.dispatch.mu.
+func (s *Store) removeLeftovers(topic string) (err error) {
+	queues, ok := s.dispatch.leftovers.byTopic[topic]
+	if !ok {
+		return nil
+	}
 	var dirs, extDirs []string
 	for _, q := range queues {
 		err = errors.Join(err, q.files.close())
@@ -117,8 +163,9 @@ func (s *Store) removeQueueFiles(topic string, queues map[int32]*queue) (err err
 		}
 	}
 	// the directory is missing if no queue was written yet
-	if err := s.disk.SyncDir(parent); !errors.Is(err, fs.ErrNotExist) {
+	if err := s.disk.SyncDir(parent); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	s.dispatch.leftovers.forget(topic)
 	return nil
 }

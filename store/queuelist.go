@@ -181,6 +181,9 @@ type listing struct {
 }
 
 func (s *Store) listDue() bool {
+	if len(s.dispatch.leftovers.byTopic) > 0 {
+		return false
+	}
 	l := &s.dispatch.listed
 	grown := s.dispatch.done.Load() - l.coveredTo
 	return l.stale || grown >= listEveryBytes || grown > 0 && s.nowMs()-l.atMs >= listEveryMs

@@ -322,9 +322,7 @@ func (s *Store) truncateTo(phyOffset int64) error {
 		return fmt.Errorf("cannot truncate to %d, which is not a record boundary: %w", phyOffset, err)
 	}
 	for _, q := range s.dirty { // entries appended since the dispatch above
-		n, err := q.flushTail(s.dispatch.writeBuf)
-		s.tailEntries.Add(-n)
-		if err != nil {
+		if _, err := s.flushTail(q); err != nil {
 			return err
 		}
 		q.dirty = false
