@@ -139,20 +139,26 @@ func (t *Timer) listUnrolled(startMs, masterMs int64) error {
 }
 
 // rollUnrolled rolls the listed messages that the previous master has neither rolled nor delivered. An acting master
-// rolls a message only when it is due, because the master may return and still have it. After an error it
-// continues with the same message after maxBackoff; other scheduled messages are delivered meanwhile.
+// rolls a message only when its tick has ended, because the master may return and still have it. A failed roll is
+// retried after maxBackoff while the wheel's messages are delivered. Once the message is due, the failure stops delivery
+// like that of any other message: neither the checkpoint nor the message's recall would survive a later slot.
 func (t *Timer) rollUnrolled(acting bool) error {
 	l := &t.unrolled
 	if err := l.load(t.readMs); err != nil {
 		return err
 	}
-	if t.clock.Now().Before(l.retryAt) {
-		return nil
-	}
-	for ; len(l.pending) > 0 && (!acting || l.pending[0].dueMs <= t.nowMs()); l.pending = l.pending[1:] {
+	for ; len(l.pending) > 0; l.pending = l.pending[1:] {
+		overdueMs := t.nowMs() - l.pending[0].dueMs
+		if acting && overdueMs <= 0 || overdueMs < 0 && t.clock.Now().Before(l.retryAt) {
+			break
+		}
 		m, dueMs, err := t.awaitsRoll(l.pending[0].phyOffset, 0)
 		if m != nil && !t.deliveredBeforeStart(m, dueMs) {
 			err = t.roll(m, t.floor(m.StoreTimestampMs))
+		}
+		if err != nil && overdueMs >= 0 {
+			t.lateMs.Store(max(overdueMs-t.precisionMs, 0))
+			return fmt.Errorf("roll a scheduled message listed in %s: %w", l.name, err)
 		}
 		if err != nil {
 			t.logger.Error().Err(err).Int64("phyOffset", l.pending[0].phyOffset).Msg("failed to roll a scheduled message of the previous master, retrying")

@@ -139,7 +139,23 @@ func TestAListedMessageThatTheMasterHasDeliveredIsNotRolled(t *testing.T) {
 	f.requireDelivered(map[string]int{"first": 1, "second": 1})
 }
 
-func TestAFailingRollOfAListedMessageDelaysNoOtherAndLosesNothing(t *testing.T) {
+// failUntil advances the clock to the given hour, at which A's timer must report an error.
+func (f *failback) failUntil(hours time.Duration, limits TimerLimits) {
+	f.clock.Advance(hours*time.Hour - f.clock.Since(f.start))
+	f.a.limits = func() TimerLimits { return limits }
+	_, err := f.a.work(f.t.Context())
+	require.ErrorIs(f.t, err, f.log.rollErr)
+}
+
+// handBack makes B master again, with A's checkpoint.
+func (f *failback) handBack() {
+	require.NoError(f.t, f.a.save(f.t.Context()))
+	point, err := f.a.CheckPoint()
+	require.NoError(f.t, err)
+	f.b.TakeOver(DeliveredOf(point))
+}
+
+func TestAFailingRollOfAListedMessageDelaysNoEarlierOneAndLosesNothing(t *testing.T) {
 	for name, interrupt := range map[string]func(f *failback){
 		"none": func(*failback) {},
 		"restart": func(f *failback) {
@@ -156,11 +172,13 @@ func TestAFailingRollOfAListedMessageDelaysNoOtherAndLosesNothing(t *testing.T) 
 			f.failOver(30)
 			f.send("later", 49)
 			f.log.rollErr = errors.New("injected error")
-			f.run(50, f.a, TimerLimits{}, nil)
-			require.Equal(t, map[string]int{"other": 1, "later": 1}, f.log.put)
+			f.run(47, f.a, TimerLimits{}, nil)
 			attempts := f.log.rolls
 			f.work(f.a, TimerLimits{})
 			require.Equal(t, attempts, f.log.rolls, "the roll is retried without a backoff")
+			f.failUntil(50, TimerLimits{})
+			require.Equal(t, map[string]int{"other": 1}, f.log.put)
+			require.Greater(t, f.a.State().Late, time.Hour)
 
 			interrupt(f)
 			f.log.rollErr = nil
@@ -178,4 +196,52 @@ func TestAnActingMasterRollsAListedMessageOnlyWhenItIsDue(t *testing.T) {
 	require.Len(t, f.log.waiting, 1)
 	f.run(50, f.a, TimerLimits{Acting: true}, nil)
 	f.requireDelivered(map[string]int{"listed": 1})
+}
+
+func TestARecallAppliesToAListedMessageWhoseRollFails(t *testing.T) {
+	f := newFailback(t)
+	f.send("listed", 48)
+	f.failOver(30)
+	f.send("recall", 48)
+	recall := f.log.waiting[len(f.log.waiting)-1]
+	recall.StoreTimestampMs = f.clock.Now().UnixMilli()
+	recall.SetProperty(message.PropTimerDelUniqKey, "listed")
+	f.log.rollErr = errors.New("injected error")
+	f.run(47, f.a, TimerLimits{}, nil)
+	f.failUntil(49, TimerLimits{})
+	f.log.rollErr = nil
+	f.run(51, f.a, TimerLimits{}, nil)
+	f.requireDelivered(map[string]int{})
+}
+
+func TestAReturningMasterDuplicatesNothingAfterAFailingRoll(t *testing.T) {
+	f := newFailback(t)
+	f.send("listed", 48)
+	f.failOver(30)
+	f.send("later", 49)
+	f.run(31, f.b, TimerLimits{}, f.a)
+	f.log.rollErr = errors.New("injected error")
+	f.run(47, f.a, TimerLimits{Acting: true}, nil)
+	f.failUntil(55, TimerLimits{Acting: true})
+	f.handBack()
+	f.log.rollErr = nil
+	f.run(56, f.b, TimerLimits{}, nil)
+	require.Equal(t, map[string]int{"listed": 1, "later": 1}, f.log.put)
+}
+
+// forwardingLog is the log of an acting master: a rolled message goes to another master, which delivers it.
+type forwardingLog struct{ *sharedLog }
+
+func (l forwardingLog) Put(m *message.Message) (store.Receipt, error) { return l.timerQueue.Put(m) }
+
+func TestAnActingMastersCheckpointCoversAForwardedMessage(t *testing.T) {
+	f := newFailback(t)
+	f.send("listed", 48)
+	f.failOver(30)
+	f.a.log = forwardingLog{f.log}
+	f.run(49, f.a, TimerLimits{Acting: true}, nil)
+	require.Equal(t, map[string]int{"listed": 1}, f.log.put)
+	f.handBack()
+	f.run(50, f.b, TimerLimits{}, nil)
+	require.Equal(t, map[string]int{"listed": 1}, f.log.put)
 }
