@@ -63,7 +63,7 @@ type TimerDeps struct {
 	Logger zerolog.Logger
 	// Entered counts messages added to the wheel. Fired counts messages that were delivered or rolled.
 	Entered, Fired Counter
-	Index          KeyIndex // lets a slave check that its master has rolled a message; may be nil
+	Index          KeyIndex // tells whether a message has been rolled or recalled; may be nil
 }
 
 // KeyIndex is the key index of the message store.
@@ -101,6 +101,8 @@ type Timer struct {
 	copies         copySearch
 	barrier        barrier
 	unrolled       unrolledList
+	inheritedEnd   int64               // end of the commit log at the start, or at the last iteration as a slave
+	acting         bool                // whether this Broker is an acting master
 	wasSlave       bool                // whether this Broker was a slave at the last iteration
 	open           map[int64]*openSlot // the slots being loaded or delivered, by start time: the current and the next one
 	sample         queueSample         // see enqueuedBeforeMs
@@ -219,17 +221,18 @@ func (t *Timer) work(ctx context.Context) (wait time.Duration, err error) {
 	}
 	limits := t.limits()
 	t.syncVersion(&limits)
+	t.acting = limits.Acting
 	if limits.StopEnter {
 		t.barrier = barrier{} // the delivery barrier waits for enqueueing, so it would now block delivery forever
 	}
 	switch {
 	case limits.Follows:
 		t.copies = copySearch{} // an acting master cannot know that the master still has the copies
-		t.readMs = t.deliveredBeforeMs()
+		t.readMs, t.inheritedEnd = t.deliveredBeforeMs(), t.log.Marks().Appended
 		t.unrolled.loaded, t.unrolled.pending = false, nil
 		err = t.dropDelivered(limits.Master.BeforeMs)
 	case !limits.StopFire:
-		if err = t.rollUnrolled(limits.Acting); err == nil {
+		if err = t.rollUnrolled(); err == nil {
 			err = t.fireDue(ctx)
 		}
 	}

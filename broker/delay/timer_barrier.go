@@ -5,11 +5,7 @@
 
 package delay
 
-import (
-	"strconv"
-
-	"rocketd/protocol/message"
-)
+import "rocketd/protocol/message"
 
 // barrier stops delivery at time atMs until the timer queue has been enqueued up to offset end.
 type barrier struct{ atMs, end int64 }
@@ -41,8 +37,7 @@ func (t *Timer) setStartupBarrier() {
 }
 
 func (t *Timer) setRollBarrier(m *message.Message) {
-	text, _ := m.Property(message.PropTimerOutMs)
-	if dueMs, err := strconv.ParseInt(text, 10, 64); err == nil {
+	if dueMs, ok := dueTime(m); ok {
 		t.setBarrier(dueMs)
 	}
 }

@@ -9,7 +9,6 @@ package delay
 import (
 	"hash/crc32"
 	"sort"
-	"strconv"
 	"strings"
 
 	"rocketd/protocol/message"
@@ -52,9 +51,8 @@ type copyKey struct {
 }
 
 func copyKeyOf(m *message.Message) (key copyKey, ok bool) {
-	text, _ := m.Property(message.PropTimerOutMs)
-	dueMs, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || m.UniqKey() == "" {
+	dueMs, ok := dueTime(m)
+	if !ok || m.UniqKey() == "" {
 		return key, false
 	}
 	return copyKey{strings.Clone(m.UniqKey()), dueMs, m.BornTimestampMs, m.ReconsumeTimes, crc32.ChecksumIEEE(m.Body)}, true

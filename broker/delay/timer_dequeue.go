@@ -133,6 +133,8 @@ func (t *Timer) fireEntry(s *openSlot, e *logEntry) error {
 	case m.Topic != message.TimerTopic:
 		t.logSkipped(e.phyOffset, "the commit log has a different message at this offset")
 		return nil
+	case t.rolledBefore(e, m):
+		return nil
 	case e.magic&magicRoll != 0 || t.isStale(e, m):
 		return t.roll(m, e.writeMs)
 	}
@@ -149,9 +151,15 @@ func (t *Timer) fireEntry(s *openSlot, e *logEntry) error {
 // isStale reports whether an entry is due well before its message. The entry then belongs to a message that a Java
 // Broker has truncated from the commit log, and another one has taken its offset.
 func (t *Timer) isStale(e *logEntry, m *message.Message) bool {
+	dueMs, ok := dueTime(m)
+	return ok && dueMs > e.dueMs()+t.precisionMs
+}
+
+// dueTime returns the start of the tick in which a message of the timer queue is due.
+func dueTime(m *message.Message) (dueMs int64, ok bool) {
 	text, _ := m.Property(message.PropTimerOutMs)
 	dueMs, err := strconv.ParseInt(text, 10, 64)
-	return err == nil && dueMs > e.dueMs()+t.precisionMs
+	return dueMs, err == nil
 }
 
 // isRecalled reports whether deleted contains the message's unique key, or its topic, '+' and that key. Java uses the
@@ -168,6 +176,9 @@ func isRecalled(m *message.Message, deleted map[string]struct{}) bool {
 
 // roll writes a message that is not due yet to the timer queue again.
 func (t *Timer) roll(m *message.Message, enqueuedMs int64) error {
+	if t.acting && !t.needsForwarding(m) {
+		return nil
+	}
 	rolled := m.CopyTo(message.TimerTopic, 0)
 	rolled.SetProperty(message.PropTimerEnqueueMs, strconv.FormatInt(enqueuedMs, 10))
 	rolled.SetProperty(message.PropTimerRollTimes, strconv.Itoa(rollTimes(m)+1))

@@ -65,7 +65,8 @@ func (t *Timer) Open() error {
 	}
 	t.enqueuedTo.Store(t.next)
 	t.setStartupBarrier()
-	t.copies = copySearch{log: t.log, openedMs: t.clock.Now().UnixMilli(), logEnd: t.log.Marks().Appended, queues: map[realQueue]*queueCopies{}}
+	t.inheritedEnd = t.log.Marks().Appended
+	t.copies = copySearch{log: t.log, openedMs: t.clock.Now().UnixMilli(), logEnd: t.inheritedEnd, queues: map[realQueue]*queueCopies{}}
 	return nil
 }
 

@@ -12,20 +12,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path"
 	"slices"
 	"time"
 
 	"rocketd/protocol/message"
-	"rocketd/store"
 	"rocketd/vfs"
 )
 
-const (
-	unrolledRecordBytes = 16 // commit log offset and due time
-	maxRollRecords      = 64 // how many records with a message's UNIQ_KEY are searched for its rolled copy
-)
+const unrolledRecordBytes = 16 // commit log offset and due time
 
 // unrolledList is the file of the messages that the master had not rolled when this slave dropped their slot.
 type unrolledList struct {
@@ -142,14 +137,14 @@ func (t *Timer) listUnrolled(startMs, masterMs int64) error {
 // rolls a message only when its tick has ended, because the master may return and still have it. A failed roll is
 // retried after maxBackoff while the wheel's messages are delivered. Once the message is due, the failure stops delivery
 // like that of any other message: neither the checkpoint nor the message's recall would survive a later slot.
-func (t *Timer) rollUnrolled(acting bool) error {
+func (t *Timer) rollUnrolled() error {
 	l := &t.unrolled
 	if err := l.load(t.readMs); err != nil {
 		return err
 	}
 	for ; len(l.pending) > 0; l.pending = l.pending[1:] {
 		overdueMs := t.nowMs() - l.pending[0].dueMs
-		if acting && overdueMs <= 0 || overdueMs < 0 && t.clock.Now().Before(l.retryAt) {
+		if t.acting && overdueMs <= 0 || overdueMs < 0 && t.clock.Now().Before(l.retryAt) {
 			break
 		}
 		m, dueMs, err := t.awaitsRoll(l.pending[0].phyOffset, 0)
@@ -188,42 +183,11 @@ func (t *Timer) deliveredBeforeStart(m *message.Message, dueMs int64) bool {
 // key index shows that it has no rolled copy. Otherwise m is nil.
 func (t *Timer) awaitsRoll(phyOffset, deliveredMs int64) (m *message.Message, dueMs int64, err error) {
 	m, key, ok, err := t.timerMessage(phyOffset)
-	if !ok || key.dueMs < deliveredMs || t.index == nil {
+	if !ok || key.dueMs < deliveredMs {
 		return nil, 0, err
 	}
-	found, _, _, err := t.index.QueryIndex(message.TimerTopic, key.uniqKey, maxRollRecords, 0, math.MaxInt64)
-	if err != nil || !slices.Contains(found, phyOffset) {
+	if h, err := t.history(m); !h.indexed || h.rolled {
 		return nil, 0, err
-	}
-	originals, copies := 0, 0 // a producer may have sent the message twice
-	slices.Sort(found)
-	for _, at := range slices.Compact(found) {
-		other, otherKey, ok, err := t.timerMessage(at)
-		switch {
-		case err != nil:
-			return nil, 0, err
-		case !ok || otherKey != key:
-		case rollTimes(other) == rollTimes(m) && at <= phyOffset:
-			originals++
-		case rollTimes(other) == rollTimes(m)+1:
-			copies++
-		}
-	}
-	if copies >= originals {
-		return nil, 0, nil
 	}
 	return m, key.dueMs, nil
-}
-
-// timerMessage reads a message of the timer queue. ok is false if there is none with a UNIQ_KEY at phyOffset.
-func (t *Timer) timerMessage(phyOffset int64) (m *message.Message, key copyKey, ok bool, err error) {
-	m, err = t.log.Message(phyOffset)
-	if errors.Is(err, store.ErrNotFound) {
-		return nil, key, false, nil
-	}
-	if err != nil || m.Topic != message.TimerTopic {
-		return nil, key, false, err
-	}
-	key, ok = copyKeyOf(m)
-	return m, key, ok, nil
 }

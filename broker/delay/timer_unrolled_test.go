@@ -35,6 +35,8 @@ func (l *sharedLog) Put(m *message.Message) (store.Receipt, error) {
 	return store.Receipt{}, nil
 }
 
+func (l *sharedLog) Marks() store.Marks { return store.Marks{Appended: int64(1000 * len(l.waiting))} }
+
 func (l *sharedLog) QueryIndex(_, key string, _ int, _, _ int64) (phyOffsets []int64, _, _ int64, _ error) {
 	for _, m := range l.waiting {
 		if m.UniqKey() == key {
@@ -76,6 +78,14 @@ func (f *failback) send(body string, dueHours time.Duration) {
 	m := f.log.waiting[len(f.log.waiting)-1]
 	m.Body = []byte(body)
 	m.SetProperty(message.PropUniqKey, body)
+}
+
+// recall stores a marker as RECALL_MESSAGE does.
+func (f *failback) recall(key string, dueHours time.Duration) {
+	f.send(key, dueHours)
+	m := f.log.waiting[len(f.log.waiting)-1]
+	m.Body, m.StoreTimestampMs = []byte("recall"), f.clock.Now().UnixMilli()
+	m.SetProperty(message.PropTimerDelUniqKey, key)
 }
 
 func (f *failback) work(timer *Timer, limits TimerLimits) {
@@ -202,10 +212,7 @@ func TestARecallAppliesToAListedMessageWhoseRollFails(t *testing.T) {
 	f := newFailback(t)
 	f.send("listed", 48)
 	f.failOver(30)
-	f.send("recall", 48)
-	recall := f.log.waiting[len(f.log.waiting)-1]
-	recall.StoreTimestampMs = f.clock.Now().UnixMilli()
-	recall.SetProperty(message.PropTimerDelUniqKey, "listed")
+	f.recall("listed", 48)
 	f.log.rollErr = errors.New("injected error")
 	f.run(47, f.a, TimerLimits{}, nil)
 	f.failUntil(49, TimerLimits{})

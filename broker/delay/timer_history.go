@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// timer_history.go: looks up in the key index whether a scheduled message has been rolled or recalled. Each replica
+// chooses its own roll times, so its wheel alone does not tell. Java does not check.
+
+package delay
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"rocketd/protocol/message"
+	"rocketd/store"
+)
+
+// maxHistoryRecords is how many records with a message's UNIQ_KEY are read.
+const maxHistoryRecords = 64
+
+// history is what the timer queue has about a message. All fields are false if the key index lacks the message.
+type history struct {
+	indexed  bool
+	rolled   bool // the timer queue has a rolled copy
+	recalled bool // by RECALL_MESSAGE, whose marker has the UNIQ_KEY of its target
+}
+
+// history returns the history of m, a message of the timer queue. After an error it is empty.
+func (t *Timer) history(m *message.Message) (history, error) {
+	key, ok := copyKeyOf(m)
+	if !ok || t.index == nil {
+		return history{}, nil
+	}
+	found, _, _, err := t.index.QueryIndex(message.TimerTopic, key.uniqKey, maxHistoryRecords, 0, math.MaxInt64)
+	if err != nil || !slices.Contains(found, m.PhyOffset) {
+		return history{}, err
+	}
+	originals, copies, recalled := 0, 0, false // a producer may have sent the message twice
+	slices.Sort(found)
+	for _, at := range slices.Compact(found) {
+		other, otherKey, ok, err := t.timerMessage(at)
+		switch {
+		case err != nil:
+			return history{}, err
+		case !ok || otherKey.dueMs != key.dueMs:
+		case otherKey != key:
+			recalled = recalled || recalls(other, m)
+		case rollTimes(other) == rollTimes(m) && at <= m.PhyOffset:
+			originals++
+		case rollTimes(other) == rollTimes(m)+1:
+			copies++
+		}
+	}
+	return history{indexed: true, rolled: copies >= originals, recalled: recalled}, nil
+}
+
+// recalls reports whether marker recalls m. Both are due in the same tick.
+func recalls(marker, m *message.Message) bool {
+	target, isRecall := marker.Property(message.PropTimerDelUniqKey)
+	topic, _ := m.Property(message.PropRealTopic)
+	markerTopic, _ := marker.Property(message.PropRealTopic)
+	return isRecall && markerTopic == topic && isRecalled(m, map[string]struct{}{target: {}})
+}
+
+// rolledBefore reports whether a previous master, or this one before a crash, has rolled the message of e. The copy
+// then replaces it. In any doubt it returns false: a duplicate is better than a loss.
+func (t *Timer) rolledBefore(e *logEntry, m *message.Message) bool {
+	beyondWindow := e.magic&magicRoll != 0 || e.dueMs()-t.floor(m.StoreTimestampMs) >= t.cfg.RollSlots*t.precisionMs
+	if !beyondWindow || m.PhyOffset >= t.inheritedEnd {
+		return false
+	}
+	h, _ := t.history(m)
+	return h.rolled
+}
+
+// needsForwarding reports whether an acting master must forward m to roll it. A recall that is not rolled in the same
+// slot does not follow its target, and the other master rejects a recall whose tick has started.
+func (t *Timer) needsForwarding(m *message.Message) bool {
+	if _, isRecall := m.Property(message.PropTimerDelUniqKey); isRecall {
+		dueMs, ok := dueTime(m)
+		return !ok || dueMs > t.nowMs()
+	}
+	h, _ := t.history(m) // in any doubt the message is delivered
+	return !h.recalled
+}
+
+// timerMessage reads a message of the timer queue. ok is false if there is none with a UNIQ_KEY at phyOffset.
+func (t *Timer) timerMessage(phyOffset int64) (m *message.Message, key copyKey, ok bool, err error) {
+	m, err = t.log.Message(phyOffset)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, key, false, nil
+	}
+	if err != nil || m.Topic != message.TimerTopic {
+		return nil, key, false, err
+	}
+	key, ok = copyKeyOf(m)
+	return m, key, ok, nil
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package delay
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// startLate lets A enqueue at once and B two hours later, and runs A as master until the given hour.
+func (f *failback) startLate(hours time.Duration) {
+	f.work(f.a, TimerLimits{})
+	f.clock.Advance(2 * time.Hour)
+	f.run(hours, f.a, TimerLimits{}, f.b)
+}
+
+// A rolls the first two messages at hour 24 and the last at hour 48. B would deliver or roll them later.
+func TestANewMasterDoesNotRepeatARoll(t *testing.T) {
+	for _, hours := range []time.Duration{23, 25, 47, 49} {
+		f := newFailback(t)
+		f.send("B would deliver", 49)
+		f.send("sent twice", 60)
+		f.send("sent twice", 60)
+		f.send("rolled twice", 120)
+		f.startLate(hours)
+		f.run(122, f.b, TimerLimits{}, nil)
+		require.Equal(t, map[string]int{"B would deliver": 1, "sent twice": 2, "rolled twice": 1}, f.log.put, "failover at hour %d", int(hours))
+	}
+}
+
+func TestARestartedMasterDoesNotRepeatARoll(t *testing.T) {
+	f := newFailback(t)
+	f.send("rolled", 100)
+	f.run(47, f.a, TimerLimits{}, nil)
+	beforeTheRoll := f.diskA.Clone()
+	f.run(49, f.a, TimerLimits{}, nil)
+	require.NoError(t, f.a.Close())
+	f.a = f.open(beforeTheRoll)
+	f.run(101, f.a, TimerLimits{}, nil)
+	require.Equal(t, map[string]int{"rolled": 1}, f.log.put)
+}
+
+// The recall is due within the roll window, so it stays in B's wheel when its target is rolled.
+func TestAnActingMasterForwardsNoRecalledMessage(t *testing.T) {
+	f := newFailback(t)
+	f.send("recalled", 72)
+	f.send("other", 72)
+	f.startLate(30)
+	f.recall("recalled", 72)
+	f.recall("other", 73) // of another message with that key
+	f.run(31, f.a, TimerLimits{}, f.b)
+	f.b.log = forwardingLog{f.log}
+	f.run(74, f.b, TimerLimits{Acting: true}, nil)
+	require.Equal(t, map[string]int{"other": 1}, f.log.put)
+}
+
+// Another master rejects such a recall, which would block all later messages.
+func TestAnActingMasterForwardsNoExpiredRecall(t *testing.T) {
+	f := newFailback(t)
+	f.recall("expired", 72)
+	f.send("later", 73)
+	f.startLate(10)
+	f.b.log = forwardingLog{f.log}
+	f.clock.Advance(62 * time.Hour)
+	f.run(74, f.b, TimerLimits{Acting: true}, nil)
+	require.Equal(t, map[string]int{"later": 1}, f.log.put)
+}
