@@ -38,7 +38,7 @@ type TimerSettings struct {
 	TimerStopDequeue bool `conf:"timerStopDequeue,hot"`
 	// The size of a timer log file in bytes.
 	MappedFileSizeTimerLog int32 `conf:"mappedFileSizeTimerLog,static"`
-	// Producers may recall (cancel) a scheduled message before its delivery time.
+	// Producers may recall (cancel) a scheduled message until its slot starts, which is up to `timerPrecisionMs` before its delivery time.
 	RecallMessageEnable bool `conf:"recallMessageEnable,hot"`
 	// Scheduled messages may be recalled even if `brokerPermission` forbids sends.
 	AllowRecallWhenBrokerNotWriteable bool `conf:"allowRecallWhenBrokerNotWriteable,hot"`
