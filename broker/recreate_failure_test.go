@@ -4,6 +4,7 @@ package broker
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -104,4 +105,19 @@ func TestARecreatedTopicInheritsNoEntriesFromAFailedDeletion(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestQueueFilesThatCannotBeRemovedAffectNoOtherQueue(t *testing.T) {
+	d := newFailedDeletion(t, "consumequeue/T/0")
+	toQueue1 := strings.Replace(sendFields("T", ""), "queueId=0", "queueId=1", 1)
+	for range 2 {
+		require.Equal(t, protocol.Success, dial(t, d.liveBroker, "10911").call(protocol.SendMessage, toQueue1, "new").Code)
+		_, _, _, err := d.store.QueryIndex("Other", "key", 1, 0, math.MaxInt64) // waits for the dispatcher
+		require.NoError(t, err)
+		require.Empty(t, d.records("T"), "queue 0")
+		require.NoError(t, d.stop())
+		d.start()
+	}
+	_, end, _ := d.store.QueueRange("T", 1)
+	require.EqualValues(t, 2, end)
 }

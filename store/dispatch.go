@@ -187,7 +187,7 @@ func (s *Store) flushTails() error {
 // flushTail writes the in-memory entries of one consume queue, and returns how many all queues have left. The caller
 // holds the dispatch lock.
 func (s *Store) flushTail(q *queue) (left int64, err error) {
-	if err := s.removeLeftovers(q.topic); err != nil {
+	if err := s.removeLeftovers(q.topic, func(old *queue) bool { return old.id == q.id }); err != nil {
 		return 0, err
 	}
 	n, err := q.flushTail(s.dispatch.writeBuf)

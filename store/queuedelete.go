@@ -5,12 +5,9 @@
 package store
 
 import (
-	"errors"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
-	"sync"
 
 	"rocketd/protocol/message"
 	"rocketd/vfs"
@@ -38,7 +35,7 @@ func (s *Store) DeleteTopicQueues(topic string, record func(logEnd int64) error)
 		return ErrMessageIllegal
 	}
 	s.dispatch.mu.Lock()
-	found, logEnd, err := s.detachQueues(topic, func(*queue) bool { return true })
+	found, logEnd, err := s.detachQueues(topic, anyQueue)
 	if err == nil && !found {
 		if found, err = vfs.Exists(s.disk, path.Join(s.queues.dir, topic)); found {
 			s.dispatch.leftovers.add(topic, nil)
@@ -53,7 +50,7 @@ func (s *Store) DeleteTopicQueues(topic string, record func(logEnd int64) error)
 	}
 	s.dispatch.mu.Lock()
 	defer s.dispatch.mu.Unlock()
-	return s.removeLeftovers(topic)
+	return s.removeLeftovers(topic, anyQueue)
 }
 
 // HasQueues reports whether a topic has consume queues, or files of deleted ones that could not be removed yet.
@@ -61,19 +58,28 @@ func (s *Store) HasQueues(topic string) bool {
 	return len(s.queues.topic(topic)) > 0 || s.dispatch.leftovers.has(topic)
 }
 
-// DropBefore deletes the consume queues of a topic whose messages all precede phyOffset in the commit log.
+// DropBefore deletes the consume queues of a topic whose messages all precede phyOffset in the commit log. Files that
+// cannot be removed are only logged: they are no longer served, and must not prevent a start or a promotion.
 func (s *Store) DropBefore(topic string, phyOffset int64) error {
 	old := func(q *queue) bool {
 		u, ok := q.entry(q.end.Load() - 1)
 		return ok && u.valid() && !u.isBlank() && u.phyOffset < phyOffset
 	}
-	for _, q := range s.queues.topic(topic) {
-		if old(q) {
-			return s.deleteQueues(topic, old)
-		}
+	if !slices.ContainsFunc(s.queues.topic(topic), old) {
+		return nil
+	}
+	s.dispatch.mu.Lock()
+	defer s.dispatch.mu.Unlock()
+	if _, _, err := s.detachQueues(topic, old); err != nil {
+		return err
+	}
+	if err := s.removeLeftovers(topic, anyQueue); err != nil {
+		s.deps.Log.Error().Err(err).Str("topic", topic).Msg("failed to remove the consume queue files of a deleted topic")
 	}
 	return nil
 }
+
+func anyQueue(*queue) bool { return true }
 
 func (s *Store) deleteQueues(topic string, match func(q *queue) bool) error {
 	s.dispatch.mu.Lock()
@@ -81,7 +87,7 @@ func (s *Store) deleteQueues(topic string, match func(q *queue) bool) error {
 	if _, _, err := s.detachQueues(topic, match); err != nil {
 		return err
 	}
-	return s.removeLeftovers(topic)
+	return s.removeLeftovers(topic, anyQueue)
 }
 
 // detachQueues moves the matching queues of a topic from the queue table to the leftovers. It returns whether the topic
@@ -104,68 +110,4 @@ func (s *Store) detachQueues(topic string, match func(q *queue) bool) (found boo
 		s.dispatch.leftovers.add(topic, queues)
 	}
 	return s.dispatch.leftovers.has(topic), s.log.appended.Load(), nil
-}
-
-// leftovers holds, by topic, the deleted queues whose files are not removed yet. No queue of such a topic is written,
-// because a new one would inherit the old entries. No queue list is saved either, so that the next start finds the files.
-// Writers hold the dispatch lock.
-type leftovers struct {
-	mu      sync.Mutex
-	byTopic map[string][]*queue
-}
-
-func (l *leftovers) add(topic string, queues []*queue) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.byTopic == nil {
-		l.byTopic = map[string][]*queue{}
-	}
-	l.byTopic[topic] = append(l.byTopic[topic], queues...)
-}
-
-func (l *leftovers) has(topic string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_, ok := l.byTopic[topic]
-	return ok
-}
-
-func (l *leftovers) forget(topic string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.byTopic, topic)
-}
-
-// removeLeftovers removes the files of a topic's deleted queues, and the topic's directories if it has no other queue.
-// The caller holds s.dispatch.mu.
-func (s *Store) removeLeftovers(topic string) (err error) {
-	queues, ok := s.dispatch.leftovers.byTopic[topic]
-	if !ok {
-		return nil
-	}
-	var dirs, extDirs []string
-	for _, q := range queues {
-		err = errors.Join(err, q.files.close())
-		if dirs = append(dirs, q.files.dir); q.files.ext != nil {
-			extDirs = append(extDirs, q.files.ext.files.dir)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	parent := path.Join(s.queues.dir, topic)
-	if len(s.queues.topic(topic)) == 0 {
-		parent, dirs, extDirs = s.queues.dir, []string{parent}, []string{path.Join(s.queues.extDir, topic)}
-	}
-	for _, dir := range slices.Concat(extDirs, dirs) {
-		if err := vfs.RemoveAll(s.disk, dir); err != nil {
-			return err
-		}
-	}
-	// the directory is missing if no queue was written yet
-	if err := s.disk.SyncDir(parent); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	s.dispatch.leftovers.forget(topic)
-	return nil
 }
