@@ -199,6 +199,9 @@ func (t *Timer) deliver(m *message.Message, enqueuedMs int64) error {
 	if _, isRecall := m.Property(message.PropTimerDelUniqKey); isRecall {
 		return nil
 	}
+	if t.acting && (rollTimes(m) > 0 || t.beyondWindow(m)) && !t.needsForwarding(m) {
+		return nil
+	}
 	out, reason := toRealQueue(m)
 	if out == nil {
 		t.logSkipped(m.PhyOffset, reason)

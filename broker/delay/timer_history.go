@@ -42,7 +42,7 @@ func (t *Timer) history(m *message.Message) (history, error) {
 		case err != nil:
 			return history{}, err
 		case !ok || otherKey.dueMs != key.dueMs:
-		case otherKey != key:
+		case otherKey != key || !sameTarget(other, m):
 			recalled = recalled || recalls(other, m)
 		case rollTimes(other) == rollTimes(m) && at <= m.PhyOffset:
 			originals++
@@ -51,6 +51,17 @@ func (t *Timer) history(m *message.Message) (history, error) {
 		}
 	}
 	return history{indexed: true, rolled: copies >= originals, recalled: recalled}, nil
+}
+
+// sameTarget reports whether two messages are for the same real queue and recall the same message, if any.
+func sameTarget(a, b *message.Message) bool {
+	for _, name := range [...]string{message.PropRealTopic, message.PropRealQID, message.PropTimerDelUniqKey} {
+		ofA, _ := a.Property(name)
+		if ofB, _ := b.Property(name); ofA != ofB {
+			return false
+		}
+	}
+	return true
 }
 
 // recalls reports whether marker recalls m. Both are due in the same tick.
@@ -64,16 +75,22 @@ func recalls(marker, m *message.Message) bool {
 // rolledBefore reports whether a previous master, or this one before a crash, has rolled the message of e. The copy
 // then replaces it. In any doubt it returns false: a duplicate is better than a loss.
 func (t *Timer) rolledBefore(e *logEntry, m *message.Message) bool {
-	beyondWindow := e.magic&magicRoll != 0 || e.dueMs()-t.floor(m.StoreTimestampMs) >= t.cfg.RollSlots*t.precisionMs
-	if !beyondWindow || m.PhyOffset >= t.inheritedEnd {
+	if m.PhyOffset >= t.inheritedEnd || e.magic&magicRoll == 0 && !t.beyondWindow(m) {
 		return false
 	}
 	h, _ := t.history(m)
 	return h.rolled
 }
 
-// needsForwarding reports whether an acting master must forward m to roll it. A recall that is not rolled in the same
-// slot does not follow its target, and the other master rejects a recall whose tick has started.
+// beyondWindow reports whether m was stored so long before its due time that a replica may roll it.
+func (t *Timer) beyondWindow(m *message.Message) bool {
+	dueMs, ok := dueTime(m)
+	return ok && dueMs-t.floor(m.StoreTimestampMs) >= t.cfg.RollSlots*t.precisionMs
+}
+
+// needsForwarding reports whether an acting master must forward m, which is rolled now or may have been before. A message
+// and its recall are rolled at different times, so forwarding separates them. The other master also rejects a recall
+// whose tick has started.
 func (t *Timer) needsForwarding(m *message.Message) bool {
 	if _, isRecall := m.Property(message.PropTimerDelUniqKey); isRecall {
 		dueMs, ok := dueTime(m)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"rocketd/protocol/message"
 )
 
 // startLate lets A enqueue at once and B two hours later, and runs A as master until the given hour.
@@ -66,4 +68,34 @@ func TestAnActingMasterForwardsNoExpiredRecall(t *testing.T) {
 	f.clock.Advance(62 * time.Hour)
 	f.run(74, f.b, TimerLimits{Acting: true}, nil)
 	require.Equal(t, map[string]int{"later": 1}, f.log.put)
+}
+
+// The master goes down after it has rolled the message, and before it rolls the recall.
+func TestAnActingMasterDeliversNoRecalledCopy(t *testing.T) {
+	f := newFailback(t)
+	f.send("recalled", 60)
+	f.send("other", 60)
+	f.startLate(10)
+	f.recall("recalled", 60)
+	f.run(28, f.a, TimerLimits{}, f.b)
+	f.b.log = forwardingLog{f.log}
+	f.run(62, f.b, TimerLimits{Acting: true}, nil)
+	require.Equal(t, map[string]int{"other": 1, "recall": 1}, f.log.put)
+}
+
+// Java rolls a slot with several threads, so a slave may have only the copy of the second message.
+func TestTheCopyOfAMessageForAnotherQueueDoesNotCount(t *testing.T) {
+	for _, differing := range []string{message.PropRealTopic, message.PropRealQID, message.PropTimerDelUniqKey} {
+		f := newFailback(t)
+		f.send("same", 60)
+		f.send("same", 60)
+		first, second := f.log.waiting[0], f.log.waiting[1]
+		second.SetProperty(differing, "1")
+		f.startLate(23)
+		require.NoError(t, f.a.roll(second, 0))
+		f.work(f.b, TimerLimits{Follows: true, Master: Delivered{BeforeMs: f.a.readMs, Next: f.a.next}})
+		f.run(27, f.b, TimerLimits{}, nil)
+		require.Len(t, f.log.waiting, 4, differing)
+		require.True(t, sameTarget(first, f.log.waiting[3]), "the new master has rolled the first message: %s", differing)
+	}
 }
