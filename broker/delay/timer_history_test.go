@@ -11,13 +11,6 @@ import (
 	"rocketd/protocol/message"
 )
 
-// startLate lets A enqueue at once and B two hours later, and runs A as master until the given hour.
-func (f *failback) startLate(hours time.Duration) {
-	f.work(f.a, TimerLimits{})
-	f.clock.Advance(2 * time.Hour)
-	f.run(hours, f.a, TimerLimits{}, f.b)
-}
-
 // A rolls the first two messages at hour 24 and the last at hour 48. B would deliver or roll them later.
 func TestANewMasterDoesNotRepeatARoll(t *testing.T) {
 	for _, hours := range []time.Duration{23, 25, 47, 49} {

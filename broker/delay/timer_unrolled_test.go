@@ -105,11 +105,16 @@ func (f *failback) run(hours time.Duration, master *Timer, limits TimerLimits, s
 	}
 }
 
-// failOver makes B master from hour 10 until the given hour, and then restarts A, as a promotion does.
-func (f *failback) failOver(hours time.Duration) {
+// startLate lets A enqueue at once and B two hours later, and runs A as master until the given hour.
+func (f *failback) startLate(hours time.Duration) {
 	f.work(f.a, TimerLimits{})
 	f.clock.Advance(2 * time.Hour)
-	f.run(10, f.a, TimerLimits{}, f.b)
+	f.run(hours, f.a, TimerLimits{}, f.b)
+}
+
+// failOver makes B master from hour 10 until the given hour, and then restarts A, as a promotion does.
+func (f *failback) failOver(hours time.Duration) {
+	f.startLate(10)
 	f.run(hours, f.b, TimerLimits{}, f.a)
 	require.NoError(f.t, f.a.Close())
 	f.a = f.open(f.diskA)
