@@ -85,7 +85,8 @@ func (t *Timer) recover(checkpointValid bool) error {
 		from = t.saved.logPos
 	}
 	tail, err := t.entries.walk(from, func(pos int64, e *logEntry) bool {
-		if _, duplicate := t.enqueued[e.phyOffset]; duplicate || pos >= t.saved.logPos && !t.matchesCommitLog(e) {
+		_, duplicate := t.enqueued[e.phyOffset]
+		if duplicate && t.mayTruncateAt(pos, e) || pos >= t.saved.logPos && !t.matchesCommitLog(e) {
 			return false
 		}
 		t.enqueued[e.phyOffset] = struct{}{}
@@ -154,6 +155,16 @@ func (t *Timer) replayEntry(pos int64, e *logEntry) {
 		t.readMs = min(t.readMs, e.dueMs())
 		t.dirty = true
 	}
+}
+
+// mayTruncateAt reports whether the messages from an entry on would be enqueued again if the timer log ended before it.
+// Java's checkpoint can have a queue offset that is ahead of its timer log position.
+func (t *Timer) mayTruncateAt(pos int64, e *logEntry) bool {
+	if pos < t.saved.logPos {
+		return true // Open then reads the whole queue
+	}
+	m, err := t.log.Message(e.phyOffset)
+	return err == nil && m.QueueOffset >= t.saved.next
 }
 
 // matchesCommitLog reports whether the message of an entry is in the commit log. A crash can lose the message but keep
