@@ -52,8 +52,13 @@ func start(t *testing.T, kind target.Kind, home string) *node {
 
 func startWith(t *testing.T, kind target.Kind, home string, keys map[string]string) *node {
 	t.Helper()
+	return startWithOptions(t, kind, target.Options{Home: home, Broker: keys})
+}
+
+func startWithOptions(t *testing.T, kind target.Kind, o target.Options) *node {
+	t.Helper()
 	target.Require(t, kind)
-	c, err := target.Start(kind, target.Options{Home: home, Broker: keys})
+	c, err := target.Start(kind, o)
 	require.NoError(t, err)
 	n := &node{Cluster: c, t: t, client: remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)}
 	t.Cleanup(func() { _ = c.Close(true) }) // stop any server that a failed test left running

@@ -60,12 +60,12 @@ func inprocNames(file string) (running, error) {
 	return runInproc(s.Run, s.Ready())
 }
 
-func inprocBroker(file string) (running, error) {
+func inprocBroker(file string, clock clockwork.Clock) (running, error) {
 	cfg := broker.DefaultConfig()
 	if _, err := conf.Load(file, &cfg); err != nil {
 		return nil, err
 	}
-	b, err := broker.New(cfg, broker.Deps{Log: zerolog.Nop(), Host: broker.Host{Name: "host", PID: os.Getpid(), IP: "127.0.0.1"}})
+	b, err := broker.New(cfg, broker.Deps{Clock: clock, Log: zerolog.Nop(), Host: broker.Host{Name: "host", PID: os.Getpid(), IP: "127.0.0.1"}})
 	if err != nil {
 		return nil, err
 	}

@@ -117,7 +117,7 @@ func (c *Cluster) addBroker(folder string, kind Kind, keys map[string]string) (*
 			return binary(home, "mqbroker", "--enable-proxy", "-c", file, "-pc", proxyConfig)
 		}
 	case kind == InProc:
-		s.launch = func() (running, error) { return inprocBroker(file) }
+		s.launch = func() (running, error) { return inprocBroker(file, nil) }
 	case kind == Binary:
 		s.launch = func() (running, error) { return binary(home, "mqbroker", "-c", file) }
 	case kind == Java:

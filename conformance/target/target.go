@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	"rocketd/certs"
 	"rocketd/remoting"
 )
@@ -93,6 +95,7 @@ type Options struct {
 	Proxy     map[string]any    // additional keys for rmq-proxy.json; if nil, the Broker does not serve gRPC
 	PlainACL  string            // the text of conf/plain_acl.yml, for a Broker with aclEnable=true
 	Keys      remoting.Signer   // signs the requests that Cluster's methods send to the Broker
+	Clock     clockwork.Clock   // of an in-process Broker; nil is the system clock
 }
 
 // UserMetadataConfig has the keys that let a Java Broker store users and ACLs, without enabling authentication.
@@ -140,7 +143,7 @@ func Start(kind Kind, o Options) (*Cluster, error) {
 	switch kind {
 	case InProc:
 		c.Names.launch = func() (running, error) { return inprocNames(names) }
-		c.Broker.launch = func() (running, error) { return inprocBroker(broker) }
+		c.Broker.launch = func() (running, error) { return inprocBroker(broker, o.Clock) }
 	case Binary:
 		c.Names.launch = func() (running, error) { return binary(c.Home, "mqnamesrv", "-c", names) }
 		c.Broker.launch = func() (running, error) { return binary(c.Home, "mqbroker", "-c", broker) }
