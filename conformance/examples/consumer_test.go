@@ -124,9 +124,7 @@ func TestAclClient(t *testing.T) {
 
 // feed runs the Go version of a producer example, which starts faster than a JVM.
 func (f *fixture) feed(t *testing.T, class string) {
-	p := f.start(t, "go", class)
-	<-p.done
-	require.Zero(t, p.cmd.ProcessState.ExitCode(), "%s", p.output(t))
+	f.start(t, "go", class).requireSuccess(t)
 }
 
 // consumed reports whether a group's committed offsets have reached the end of all queues.

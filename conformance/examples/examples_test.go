@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -68,7 +69,7 @@ type program struct {
 // start runs an example with tools.sh.
 func (f *fixture) start(t *testing.T, runtime, class string) *program {
 	cmd := f.in.Command("tools.sh", prefix+class)
-	cmd.Env = append(cmd.Env, "TOOLS_RUNTIME="+runtime, "JAVA_OPT=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto -Xmx512m")
+	cmd.Env = append(cmd.Env, "TOOLS_RUNTIME="+runtime, "JAVA_OPT="+strings.Join(target.FastJVM("512m"), " "))
 	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	require.NoError(t, err)
 	defer func() { _ = file.Close() }() // the child has its own descriptor
@@ -109,11 +110,27 @@ func (p *program) wait(t *testing.T, cond func(out string) bool) string {
 		if cond(out) {
 			return out
 		}
+		// The threads of a Java client keep its JVM running after main has failed.
+		require.NotContains(t, out, `Exception in thread "main"`)
 		if time.Now().After(deadline) {
 			require.Fail(t, "timed out waiting for the expected output", "%.3000s", out)
 		}
 		time.Sleep(poll)
 	}
+}
+
+// requireSuccess waits until the program exits, and checks its exit code.
+func (p *program) requireSuccess(t *testing.T) {
+	t.Helper()
+	p.wait(t, func(string) bool {
+		select {
+		case <-p.done:
+			return true
+		default:
+			return false
+		}
+	})
+	require.Zero(t, p.cmd.ProcessState.ExitCode(), "%s", p.output(t))
 }
 
 // stored returns the topic's messages by commit log offset.

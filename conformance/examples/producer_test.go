@@ -81,8 +81,7 @@ func TestProducers(t *testing.T) {
 			})
 			p.end()
 		} else {
-			<-p.done
-			require.Zero(t, p.cmd.ProcessState.ExitCode(), "%s", p.output(t))
+			p.requireSuccess(t)
 		}
 		require.GreaterOrEqual(t, len(e.lines.FindAllString(p.output(t), -1)), e.shown, "output lines that match the expected pattern")
 		// the route of a new topic appears with a delay

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -35,12 +36,27 @@ func Checkout(home string) (Installation, error) {
 
 // Command returns the command that runs a launcher script with args.
 func (in Installation) Command(script string, args ...string) *exec.Cmd {
-	cmd := exec.Command("sh", append([]string{filepath.Join(in.Root, "bin", script)}, args...)...)
+	line := append([]string{"sh", filepath.Join(in.Root, "bin", script)}, args...)
+	if script == "tools.sh" {
+		line = slices.Concat(examplePriority(), line)
+	}
+	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Dir = in.Home
 	cmd.Env = append(append(os.Environ(), in.Env...), "HOME="+in.Home)
 	cmd.SysProcAttr = diesWithParent()
 	return cmd
 }
+
+// examplePriority returns the command prefix that raises the CPU priority of an example program, if this user may do
+// so. The Java examples have a fixed timeout of 3 s, which includes the class loading of their first send. At the
+// default priority they exceed it while other tests keep the CPUs busy.
+var examplePriority = sync.OnceValue(func() []string {
+	const niceness = "-7"
+	if out, err := exec.Command("nice", "-n", niceness, "nice").CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != niceness {
+		return nil
+	}
+	return []string{"nice", "-n", niceness}
+})
 
 // root returns the root directory of the checkout.
 var root = sync.OnceValues(func() (string, error) {
