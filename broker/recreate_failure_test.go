@@ -24,7 +24,8 @@ type failedDeletion struct {
 
 const popRetryOfT = "%RETRY%G_T"
 
-// newFailedDeletion makes the deletion fail at the files whose names contain failing. The fault stays in place.
+// newFailedDeletion makes the deletion fail at the files whose names contain failing. They keep failing until T
+// has a queue again.
 func newFailedDeletion(t *testing.T, failing string) *failedDeletion {
 	d := &failedDeletion{t: t, disk: vfs.NewMem()}
 	d.start()
@@ -108,7 +109,14 @@ func TestARecreatedTopicInheritsNoEntriesFromAFailedDeletion(t *testing.T) {
 }
 
 func TestQueueFilesThatCannotBeRemovedAffectNoOtherQueue(t *testing.T) {
-	d := newFailedDeletion(t, "consumequeue/T/0")
+	const failing = "consumequeue/T/0"
+	d := newFailedDeletion(t, failing)
+	d.disk.SetFault(func(op vfs.Op) error { // also once T has a queue again
+		if op.Changes() && strings.Contains(op.Name, failing) {
+			return vfs.GoneDisk(op)
+		}
+		return nil
+	})
 	toQueue1 := strings.Replace(sendFields("T", ""), "queueId=0", "queueId=1", 1)
 	for range 2 {
 		require.Equal(t, protocol.Success, dial(t, d.liveBroker, "10911").call(protocol.SendMessage, toQueue1, "new").Code)
