@@ -27,6 +27,8 @@ func TestRows(t *testing.T) {
 	each(t, func(t *testing.T, p *pair) {
 		for _, f := range families {
 			t.Run(f.String(), func(t *testing.T) { f.runFor(t, p, verdicts) })
+			// All families together can take longer than the servers' heartbeat and idle timeouts of 120 s.
+			p.close()
 		}
 	})
 	recordResults(t, verdicts)
