@@ -20,21 +20,39 @@ import (
 	"rocketd/rmqtest/grpctest"
 )
 
+// renewalCounter counts the renewals that the Proxy has finished, which is when it cancels their context.
+type renewalCounter struct {
+	proxy.Brokers
+	finished atomic.Int32
+}
+
+func (b *renewalCounter) Handle(ctx context.Context, broker string, who remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
+	if cmd.Code == protocol.ChangeMessageInvisibleTime {
+		context.AfterFunc(ctx, func() { b.finished.Add(1) })
+	}
+	return b.Brokers.Handle(ctx, broker, who, cmd)
+}
+
+// renew advances the clock to a renewal and waits for its end. Advancing the clock during a renewal would time it out.
+func (b *renewalCounter) renew(srv *rmqtest.Server) {
+	before := b.finished.Load()
+	srv.Advance(55 * time.Second) // the invisible time is one minute
+	srv.WaitFor("the renewal", func() bool { return b.finished.Load() > before })
+}
+
 // A message stays invisible while a push consumer processes it, and can be acknowledged with its original receipt.
 func TestMessageIsRenewedWhileBeingConsumed(t *testing.T) {
 	t.Parallel()
 	srv := rmqtest.Start(t, rmqtest.StoppedClock())
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "slow")
+	brokers := &renewalCounter{Brokers: localBroker(srv)}
+	r := dial(t, serve(t, srv, brokers), "slow")
 	r.send("orders", "a book")
 	r.listen("orders", "billing")
 	got := r.receive("orders", "billing")
 	require.Len(t, got, 1)
-	for range 2 {
-		before := len(srv.Messages("rmq_sys_wheel_timer")) // one record per invisible time
-		srv.Advance(55 * time.Second)                      // the invisible time is one minute
-		srv.WaitFor("the renewal", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) > before })
-	}
+	brokers.renew(srv)
+	brokers.renew(srv)
 	require.Equal(t, 1, srv.InFlight("billing"))
 	r.acknowledge("orders", "billing", got[0])
 	srv.Advance(time.Hour)
@@ -48,16 +66,14 @@ func TestRejectedAcknowledgementCanBeRetried(t *testing.T) {
 	t.Parallel()
 	srv := rmqtest.Start(t, rmqtest.StoppedClock())
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "slow")
+	brokers := &renewalCounter{Brokers: localBroker(srv)}
+	r := dial(t, serve(t, srv, brokers), "slow")
 	r.send("orders", "a book")
 	defer r.listen("orders", "billing")()
 	got := r.receive("orders", "billing")
 	require.Len(t, got, 1)
-	for range 2 {
-		before := len(srv.Messages("rmq_sys_wheel_timer"))
-		srv.Advance(55 * time.Second)
-		srv.WaitFor("the renewal", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) > before })
-	}
+	brokers.renew(srv)
+	brokers.renew(srv)
 	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.AckMessage), Times: 1, Refuse: int(protocol.SystemBusy)})
 	rejected, err := r.AckMessage(r.ctx(), &v2.AckMessageRequest{Topic: resource("orders"), Group: resource("billing"),
 		Entries: []*v2.AckMessageEntry{{ReceiptHandle: got[0].SystemProperties.GetReceiptHandle()}}})
