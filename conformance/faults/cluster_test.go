@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,21 +42,10 @@ const (
 	defaultThresholds = ""
 )
 
-// movableClock is the real clock plus an offset. Timers are not affected.
-type movableClock struct {
-	clockwork.Clock
-	offset atomic.Int64
-}
-
-func (c *movableClock) Now() time.Time                  { return c.Clock.Now().Add(time.Duration(c.offset.Load())) }
-func (c *movableClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
-func (c *movableClock) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }
-func (c *movableClock) advance(d time.Duration)         { c.offset.Add(int64(d)) }
-
 type cluster struct {
 	t          *testing.T
 	thresholds string
-	clock      *movableClock
+	clock      *target.MovableClock
 	names      []string
 	master     string // the address of the first Broker
 	grpc       string
@@ -96,7 +84,7 @@ func (b *syncBuffer) String() string {
 }
 
 func newCluster(t *testing.T, thresholds string) *cluster {
-	return &cluster{t: t, thresholds: thresholds, clock: &movableClock{Clock: clockwork.NewRealClock()}}
+	return &cluster{t: t, thresholds: thresholds, clock: target.NewMovableClock()}
 }
 
 // standalone returns a cluster with a NameServer, broker-a and its Proxy.

@@ -113,7 +113,7 @@ var consumerFaults = []fault{
 		l, working := s.hang()
 		s.pushConsumer(everything, l)
 		await(s.t, "the listener", working)
-		s.clock.advance(16 * time.Minute)
+		s.clock.Advance(16 * time.Minute)
 	}},
 	{name: "a push consumer fails every message", want: "consumers-failing/GROUP", level: critical, says: "deliveries failed", inject: func(s *scene) {
 		s.create("", "")
@@ -142,7 +142,7 @@ var consumerFaults = []fault{
 		s.create("", "")
 		s.commit(0)
 		s.send(500)
-		s.clock.advance(14 * time.Minute)
+		s.clock.Advance(14 * time.Minute)
 		s.pushConsumer(everything, s.slow(300*time.Millisecond), consumer.WithConsumerOrder(true))
 	}},
 	{name: "messages become dead letters", want: "dead-letters/GROUP", level: warning, inject: func(s *scene) {

@@ -59,7 +59,7 @@ var workloads = map[string]func(s *scene){
 		s.consume(everything, l)
 		s.send(4)
 		await(s.t, "the listener", working)
-		s.clock.advance(14 * time.Minute)
+		s.clock.Advance(14 * time.Minute)
 		require.Contains(s.t, strings.Join(s.requireHealthy().Unchecked, "\n"), "long job or a hung consumer, which is reported after 15 min: "+s.group)
 	},
 	"a gRPC consumer works on a long job while its other queues wait": func(s *scene) {
@@ -74,7 +74,7 @@ var workloads = map[string]func(s *scene){
 		s.create("", "")
 		s.send(4)
 		s.commit(4)
-		s.clock.advance(24 * time.Hour)
+		s.clock.Advance(24 * time.Hour)
 	},
 	"a consumer waits on an empty topic": func(s *scene) {
 		s.create("", "")
@@ -111,7 +111,7 @@ var workloads = map[string]func(s *scene){
 		s.create("", "")
 		s.consume(tags("refunded"), succeed)
 		s.keepSending(s.producer())
-		s.repeat(time.Second, func(context.Context) { s.clock.advance(4 * time.Second) })
+		s.repeat(time.Second, func(context.Context) { s.clock.Advance(4 * time.Second) })
 	},
 	"messages are scheduled for tomorrow": func(s *scene) {
 		s.create("", "")

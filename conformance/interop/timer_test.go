@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
@@ -28,16 +27,6 @@ func (n *node) waiting() string {
 	table, _ := n.object(protocol.GetBrokerRuntimeInfo)["table"].(map[string]any)
 	return fmt.Sprint(table["timerCongestNum"])
 }
-
-// clockAhead is a clock that is ahead of another one.
-type clockAhead struct {
-	clockwork.Clock
-	by time.Duration
-}
-
-func (c clockAhead) Now() time.Time                  { return c.Clock.Now().Add(c.by) }
-func (c clockAhead) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
-func (c clockAhead) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }
 
 // Each server picks up the other's pending scheduled messages, after a clean shutdown and after a kill. Overdue
 // messages are delivered at once. After a clean shutdown there are no duplicates.
@@ -98,7 +87,9 @@ func TestTimerMessagesBothWays(t *testing.T) {
 			require.Len(t, all, 62)
 			last.stop()
 
-			later := startWithOptions(t, target.InProc, target.Options{Home: home, Broker: keys, Clock: clockAhead{clockwork.NewRealClock(), 2 * time.Hour}})
+			clock := target.NewMovableClock()
+			clock.Advance(2 * time.Hour)
+			later := startWithOptions(t, target.InProc, target.Options{Home: home, Broker: keys, Clock: clock})
 			for _, body := range []string{"rocketd late", "Java's late"} {
 				later.awaitDelivered("Timed", body)
 				if !killed {
