@@ -114,8 +114,11 @@ func (t *Timer) fire(s *openSlot, untilMs int64) error {
 		}
 		e := &s.sorted[0].entry
 		s.started = true
-		if err := t.fireEntry(s, e); err != nil {
-			return err
+		if e.phyOffset != s.fired { // after a crash, Java writes a second entry for a message; the two sort together
+			if err := t.fireEntry(s, e); err != nil {
+				return err
+			}
+			s.fired = e.phyOffset
 		}
 		t.topics.fired(e)
 		heap.Pop(&s.sorted)

@@ -55,7 +55,7 @@ func (t *Timer) Open() error {
 		t.unsavedPos = saved.logPos
 	}
 	if len(t.entries.bases) > 0 {
-		if err := t.recover(ok && saved.logPos >= t.entries.begin() && saved.logPos <= t.entries.end()); err != nil {
+		if err := t.recover(ok); err != nil {
 			return fmt.Errorf("%s: %w", t.entries.dir, err)
 		}
 	}
@@ -73,33 +73,29 @@ func (t *Timer) Open() error {
 // recover finds the tail of the timer log and fills the wheel. With a valid checkpoint it reads only the entries after
 // it; otherwise it reads the whole log.
 func (t *Timer) recover(checkpointValid bool) error {
+	var err error
+	if checkpointValid { // an earlier recovery may have truncated the log and crashed before its first checkpoint
+		checkpointValid, err = t.entries.reaches(t.saved.logPos)
+	}
 	if checkpointValid {
-		trusted, err := t.wheel.load(t.readMs)
-		if err != nil {
-			return err
-		}
-		checkpointValid = trusted
+		checkpointValid, err = t.wheel.load(t.readMs)
+	}
+	if err != nil {
+		return err
 	}
 	from := t.entries.begin()
 	if checkpointValid {
 		from = t.saved.logPos
 	}
-	tail, err := t.entries.walk(from, func(pos int64, e *logEntry) bool {
-		_, duplicate := t.enqueued[e.phyOffset]
-		if duplicate && t.mayTruncateAt(pos, e) || pos >= t.saved.logPos && !t.matchesCommitLog(e) {
-			return false
-		}
-		t.enqueued[e.phyOffset] = struct{}{}
-		t.replayEntry(pos, e)
-		return true
-	})
+	tail, err := t.replay(from)
 	if err != nil {
 		return err
 	}
-	if err := t.entries.truncate(tail); err != nil {
+	t.entries.tail = tail
+	if err := t.checkPrecision(); err != nil {
 		return err
 	}
-	if err := t.checkPrecision(); err != nil {
+	if err := t.discardFrom(tail); err != nil {
 		return err
 	}
 	if err := t.markEnqueued(min(t.saved.logPos, tail)); err != nil {
@@ -112,6 +108,45 @@ func (t *Timer) recover(checkpointValid bool) error {
 	t.wheel.reset()
 	clear(t.enqueued)
 	return t.recover(false)
+}
+
+// replay adds the entries from a position on to the wheel, and returns their end. An entry after the checkpoint counts
+// only if its message is in the commit log.
+func (t *Timer) replay(from int64) (tail int64, err error) {
+	var readErr error
+	tail, err = t.entries.walk(from, func(pos int64, e *logEntry) bool {
+		if pos >= t.saved.logPos {
+			var m *message.Message
+			if m, readErr = t.messageOf(e); m == nil {
+				return false
+			}
+		}
+		t.enqueued[e.phyOffset] = struct{}{}
+		t.replayEntry(pos, e)
+		return true
+	})
+	return tail, errors.Join(err, readErr)
+}
+
+// discardFrom truncates the timer log, after making sure that the messages of the discarded entries are enqueued again.
+// Java's checkpoint can have a queue offset that is ahead of its timer log position.
+func (t *Timer) discardFrom(tail int64) error {
+	var readErr error
+	_, err := t.entries.walk(tail, func(_ int64, e *logEntry) bool {
+		var m *message.Message
+		if m, readErr = t.messageOf(e); m != nil {
+			t.next = min(t.next, m.QueueOffset)
+		}
+		return readErr == nil
+	})
+	if err = errors.Join(err, readErr); err == nil && t.next < t.saved.next {
+		t.saved.next = t.next
+		err = t.saved.write(t.fs, t.checkpointFile())
+	}
+	if err != nil {
+		return err
+	}
+	return t.entries.truncate(tail)
 }
 
 // checkPrecision fails if messages are waiting in slots of another precision, because they would be lost. No file
@@ -157,25 +192,18 @@ func (t *Timer) replayEntry(pos int64, e *logEntry) {
 	}
 }
 
-// mayTruncateAt reports whether the messages from an entry on would be enqueued again if the timer log ended before it.
-// Java's checkpoint can have a queue offset that is ahead of its timer log position.
-func (t *Timer) mayTruncateAt(pos int64, e *logEntry) bool {
-	if pos < t.saved.logPos {
-		return true // Open then reads the whole queue
+// messageOf returns the message of an entry, or nil if the commit log does not have it. A crash can lose the message but
+// keep the entry, or tear the entry so that the topic hash at its end is missing.
+func (t *Timer) messageOf(e *logEntry) (m *message.Message, err error) {
+	m, err = t.log.Message(e.phyOffset)
+	if err == nil {
+		if topic, _ := m.Property(message.PropRealTopic); m.Topic == message.TimerTopic && e.topicHash == compat.HashString(topic) {
+			return m, nil
+		}
+	} else if errors.Is(err, store.ErrNotFound) {
+		err = nil
 	}
-	m, err := t.log.Message(e.phyOffset)
-	return err == nil && m.QueueOffset >= t.saved.next
-}
-
-// matchesCommitLog reports whether the message of an entry is in the commit log. A crash can lose the message but keep
-// the entry, or tear the entry so that the topic hash at its end is missing.
-func (t *Timer) matchesCommitLog(e *logEntry) bool {
-	m, err := t.log.Message(e.phyOffset)
-	if err != nil || m.Topic != message.TimerTopic {
-		return false
-	}
-	topic, _ := m.Property(message.PropRealTopic)
-	return e.topicHash == compat.HashString(topic)
+	return nil, err
 }
 
 // markEnqueued finds the entries before pos whose messages are at or after the checkpoint's queue offset, so that they

@@ -224,41 +224,6 @@ func TestAStaleEntryDoesNotDeliverAnotherMessageEarly(t *testing.T) {
 	require.NoError(t, timer.Close())
 }
 
-// After a crash, Java enqueues messages a second time, and its checkpoint's timer log position lags behind its queue
-// offset. Rebuilding the wheel must keep the entries after such a duplicate, because the queue is not read again.
-func TestARebuildKeepsTheEntriesAfterJavasDuplicate(t *testing.T) {
-	for _, logPos := range []int64{0, entryBytes, 2 * entryBytes, 3 * entryBytes} {
-		for _, next := range []int64{0, 1, 2} {
-			disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
-			require.NoError(t, disk.MkdirAll("/store"))
-			timer := newTestTimer(disk, q, clock)
-			require.NoError(t, timer.Open())
-			nowMs := clock.Now().UnixMilli()
-			q.send(nowMs + 2000)
-			q.send(nowMs + 3000)
-			for _, m := range []*message.Message{q.waiting[0], q.waiting[0], q.waiting[1]} {
-				dueMs, _ := dueTime(m)
-				require.NoError(t, timer.addToWheel(m, m.PhyOffset, 1000, dueMs, nowMs))
-			}
-			require.NoError(t, timer.entries.flush())
-			require.NoError(t, timer.Close())
-			javas := checkpoint{readMs: nowMs, logPos: logPos, next: next}
-			require.NoError(t, javas.write(disk, timer.checkpointFile()))
-
-			timer = newTestTimer(disk, q, clock)
-			require.NoError(t, timer.Open())
-			for range 3 {
-				_, err := timer.work(t.Context())
-				require.NoError(t, err)
-				clock.Advance(5 * time.Second)
-			}
-			require.Positive(t, q.put["0"], "%+v", javas)
-			require.Equal(t, 1, q.put["1"], "%+v", javas)
-			require.NoError(t, timer.Close())
-		}
-	}
-}
-
 // topicRecorder records the topics to which the timer writes.
 type topicRecorder struct {
 	*timerQueue

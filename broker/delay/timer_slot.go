@@ -46,13 +46,14 @@ type openSlot struct {
 	sorted   dueHeap
 	recalled map[string]struct{} // TIMER_DEL_UNIQKEY of the recall messages in the slot
 	started  bool                // some messages are delivered; a restart would deliver them again
+	fired    int64               // commit log offset of the last delivered message; -1 if none
 }
 
 // openSlot returns the state of the slot that starts at startMs, which must be in the wheel.
 func (t *Timer) openSlot(startMs int64) *openSlot {
 	s := t.open[startMs]
 	if s == nil {
-		s = &openSlot{startMs: startMs, walkedTo: -1}
+		s = &openSlot{startMs: startMs, walkedTo: -1, fired: -1}
 		t.open[startMs] = s
 	}
 	return s

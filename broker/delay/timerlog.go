@@ -35,7 +35,7 @@ type logEntry struct {
 	prev      int64 // position of the previous entry of the same slot, or -1
 	magic     int32
 	writeMs   int64 // enqueue time, rounded down to the timer precision
-	delayMs   int32 // time from writeMs until the slot is due
+	delayMs   int32 // time from writeMs until the slot is due; negative if a Java slave enqueued an overdue message
 	phyOffset int64
 	size      int32
 	topicHash int32 // hash of the real topic
@@ -70,7 +70,7 @@ func parseEntry(b []byte, pos int64) (e logEntry, ok bool) {
 		topicHash: int32(binary.BigEndian.Uint32(b[40:])),
 	}
 	sane := e.magic&magicDefault != 0 && e.magic&^(magicDefault|magicRoll|magicDelete) == 0 &&
-		e.prev >= -1 && e.prev < pos && e.writeMs > 0 && e.delayMs >= 0 && e.phyOffset >= 0 && e.size > 0
+		e.prev >= -1 && e.prev < pos && e.writeMs > 0 && e.dueMs() > 0 && e.phyOffset >= 0 && e.size > 0
 	return e, sane
 }
 
@@ -346,6 +346,21 @@ func (l *timerLog) walk(pos int64, fn func(pos int64, e *logEntry) bool) (end in
 		}
 	}
 	return pos, nil
+}
+
+// reaches reports whether the log has entries up to pos. Its files have a fixed size, so end does not tell.
+func (l *timerLog) reaches(pos int64) (ok bool, err error) {
+	if pos < l.begin() || pos >= l.end() || pos%l.fileSize%entryBytes != 0 {
+		return false, nil
+	}
+	if pos%l.fileSize == 0 {
+		return true, nil
+	}
+	_, err = l.walk(pos-entryBytes, func(int64, *logEntry) bool {
+		ok = true
+		return false
+	})
+	return ok, err
 }
 
 // truncate durably erases everything from position tail on.

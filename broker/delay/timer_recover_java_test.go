@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// timer_recover_java_test.go: recovery from timer files that a Java Broker has left.
+
+package delay
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"testing"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"rocketd/protocol/message"
+	"rocketd/vfs"
+)
+
+// javaStore holds three scheduled messages, due in 2, 3 and 4 s.
+type javaStore struct {
+	t     *testing.T
+	disk  *vfs.Mem
+	clock *clockwork.FakeClock
+	q     *timerQueue
+}
+
+// newJavaStore writes a timer log entry for each of the queue offsets in entries, and a checkpoint.
+func newJavaStore(t *testing.T, entries []int, logPos, next int64, withWheel bool) *javaStore {
+	t.Helper()
+	s := &javaStore{t, vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}}
+	require.NoError(t, s.disk.MkdirAll("/store"))
+	timer, nowMs := s.open(), s.clock.Now().UnixMilli()
+	for i := range int64(3) {
+		s.q.send(nowMs + 2000 + 1000*i)
+	}
+	for _, i := range entries {
+		m := s.q.waiting[i]
+		dueMs, _ := dueTime(m)
+		require.NoError(t, timer.addToWheel(m, m.PhyOffset, 1000, dueMs, nowMs))
+	}
+	require.NoError(t, timer.entries.flush())
+	if withWheel {
+		require.NoError(t, timer.wheel.save(timer.wheel.takeChanges()))
+	}
+	require.NoError(t, timer.Close())
+	require.NoError(t, (&checkpoint{readMs: nowMs, logPos: logPos, next: next}).write(s.disk, timer.checkpointFile()))
+	return s
+}
+
+func (s *javaStore) open() *Timer {
+	s.t.Helper()
+	timer := newTestTimer(s.disk, s.q, s.clock)
+	require.NoError(s.t, timer.Open())
+	return timer
+}
+
+// change rewrites the timer log entry at pos.
+func (s *javaStore) change(pos int64, change func(*logEntry)) {
+	s.t.Helper()
+	const name = "/store/timerlog/00000000000000000000"
+	b, err := vfs.ReadFile(s.disk, name)
+	require.NoError(s.t, err)
+	e, ok := parseEntry(b[pos:], pos)
+	require.True(s.t, ok)
+	change(&e)
+	require.NoError(s.t, s.disk.WriteFileAt(name, e.appendTo(nil), pos))
+}
+
+// requireEachDeliveredOnce starts a timer and runs it past all due times.
+func (s *javaStore) requireEachDeliveredOnce() {
+	s.t.Helper()
+	timer := s.open()
+	for range 3 {
+		_, err := timer.work(s.t.Context())
+		require.NoError(s.t, err)
+		s.clock.Advance(5 * time.Second)
+	}
+	require.NoError(s.t, timer.save(s.t.Context()))
+	require.NoError(s.t, timer.Close())
+	require.Equal(s.t, map[string]int{"0": 1, "1": 1, "2": 1}, s.q.put)
+}
+
+// eachJavaCheckpoint runs test with every checkpoint that Java can have for a timer log, with and without a wheel file.
+// Java's timer log position can lag behind its queue offset.
+func eachJavaCheckpoint(t *testing.T, entries []int, test func(s *javaStore)) {
+	t.Helper()
+	for saved := range int64(len(entries) + 1) {
+		for next := range int64(4) {
+			for _, withWheel := range []bool{false, true} {
+				t.Run(fmt.Sprintf("entries=%d,next=%d,wheel=%t", saved, next, withWheel), func(t *testing.T) {
+					test(newJavaStore(t, entries, saved*entryBytes, next, withWheel))
+				})
+			}
+		}
+	}
+}
+
+// After a crash, Java enqueues messages a second time.
+func TestJavasDuplicateEntriesAreDeliveredOnce(t *testing.T) {
+	eachJavaCheckpoint(t, []int{0, 0, 1, 2}, (*javaStore).requireEachDeliveredOnce)
+}
+
+// A Java slave enqueues an overdue message with a negative delay. That entry is not the end of the timer log.
+func TestAnEntryWithANegativeDelayIsValid(t *testing.T) {
+	eachJavaCheckpoint(t, []int{0, 1, 2}, func(s *javaStore) {
+		s.change(0, func(e *logEntry) { e.writeMs, e.delayMs = e.dueMs()+1000, -1000 })
+		s.requireEachDeliveredOnce()
+	})
+}
+
+// Recovery discards an entry without a message, and the entries after it. Their messages are enqueued again, even if
+// the first start ends before its first checkpoint.
+func TestDiscardedEntriesAreEnqueuedAgain(t *testing.T) {
+	s := newJavaStore(t, []int{0, 0, 1, 2}, entryBytes, 3, true)
+	s.change(entryBytes, func(e *logEntry) { e.phyOffset = 1 })
+	require.NoError(t, s.open().Close())
+	s.requireEachDeliveredOnce()
+}
+
+// A rebuild truncates the timer log at a corrupt entry, and its first save replaces the wheel but not the checkpoint.
+func TestACrashAfterARebuildLosesNothing(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 3*entryBytes, 3, false)
+	s.change(entryBytes, func(e *logEntry) { e.magic = 0 })
+	timer, errDisk := s.open(), errors.New("the disk failed")
+	s.disk.SetFault(func(op vfs.Op) error {
+		if path.Dir(op.Name) == path.Dir(timer.checkpointFile()) {
+			return errDisk
+		}
+		return nil
+	})
+	require.ErrorIs(t, timer.save(t.Context()), errDisk)
+	s.disk.SetFault(nil)
+	require.NoError(t, timer.Close())
+	s.requireEachDeliveredOnce()
+}
+
+// unreadableLog fails to read any message.
+type unreadableLog struct {
+	*timerQueue
+	err error
+}
+
+func (l unreadableLog) Message(int64) (*message.Message, error) { return nil, l.err }
+
+func TestACommitLogReadErrorDoesNotTruncateTheTimerLog(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 0, 3, true)
+	timer, errDisk := newTestTimer(s.disk, s.q, s.clock), errors.New("the disk failed")
+	timer.log = unreadableLog{s.q, errDisk}
+	require.ErrorIs(t, timer.Open(), errDisk)
+	require.NoError(t, timer.Close())
+	s.requireEachDeliveredOnce()
+}
