@@ -5,7 +5,10 @@
 package wire
 
 import (
+	"encoding/json"
 	"strings"
+
+	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
 )
@@ -22,6 +25,23 @@ func newPolicy(p *pair, n *names) {
 	p.t.Helper()
 	newUser(p, n)
 	p.must(toBroker, protocol.AuthCreateAcl, n, policyBody, "subject", "User:{client}")
+}
+
+// deleteUsers deletes all users, and with them their ACLs, on both sides. The rows compare whole lists of users and
+// ACLs, and the shared Java Broker keeps those of earlier test processes.
+func deleteUsers(p *pair) {
+	p.t.Helper()
+	for i, list := range p.must(toBroker, protocol.AuthListUser, newNames(), "") {
+		if len(list.Body) == 0 {
+			continue
+		}
+		var users []struct{ Username string }
+		require.NoError(p.t, json.Unmarshal(list.Body, &users))
+		for _, u := range users {
+			e := p.sides[toBroker][i].Call(Request{Code: protocol.AuthDeleteUser, Fields: []KV{{"username", u.Username}}}, JSON, responseTimeout)
+			require.Zero(p.t, e.code(), "deleting the user %s on %s: %s", shorten(u.Username), p.kinds[i], e.describe())
+		}
+	}
 }
 
 func policy(name, old, other string) row {

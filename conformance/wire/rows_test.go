@@ -25,6 +25,7 @@ type verdict struct {
 func TestRows(t *testing.T) {
 	verdicts := map[*family]*verdict{}
 	each(t, func(t *testing.T, p *pair) {
+		deleteUsers(p)
 		for _, f := range families {
 			t.Run(f.String(), func(t *testing.T) { f.runFor(t, p, verdicts) })
 			// All families together can take longer than the servers' heartbeat and idle timeouts of 120 s.
