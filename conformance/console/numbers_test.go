@@ -36,6 +36,7 @@ func TestTrueNumbers(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			c := target.New(t, kind, target.Options{Broker: map[string]string{"messageDelayLevel": "1s 30m"}})
+			c.Broker.Prioritize()
 			s := newSite(t, c.Names.Addr, c.Broker.Addr).serve("consoleThresholds", "messageAge=1s,restart=1s")
 			ids := s.backlog(23)
 			s.commit("billing", "orders", 0, 4)

@@ -29,6 +29,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
+	c.Broker.Prioritize()
 	if err := c.Publish(os.Args[1]); err != nil {
 		return errors.Join(err, c.Close(false))
 	}

@@ -25,11 +25,12 @@ func TestQuickStartPrograms(t *testing.T) {
 	for heading, endsWithCtrlC := range map[string]bool{"Java": false, "Spring Boot": true, "Go": true, "gRPC": false} {
 		t.Run(heading, func(t *testing.T) {
 			t.Parallel()
-			if heading != "Go" {
+			isJava := heading != "Go"
+			if isJava {
 				target.Require(t, target.Java)
 			}
 			dir := t.TempDir()
-			sh := Shell{T: t, Dir: dir, Env: []string{"JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -Drocketmq.log.root=" + dir}}
+			sh := Shell{T: t, Dir: dir, Prioritized: isJava, Env: []string{"JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -Drocketmq.log.root=" + dir}}
 			s := Read(t, page, heading).Replace(addresses...)
 			s.WriteFiles(dir)
 			if script := s.Next("sh"); endsWithCtrlC {

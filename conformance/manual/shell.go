@@ -24,11 +24,17 @@ type Shell struct {
 	T   *testing.T
 	Dir string
 	Env []string
+	// Prioritized runs the scripts of Run and RunUntil as target.Prioritized does.
+	Prioritized bool
 }
 
 // command returns a script that runs in its own process group, which is killed when ctx ends.
 func (sh Shell) command(ctx context.Context, script string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "sh", "-ec", script)
+	line := []string{"sh", "-ec", script}
+	if sh.Prioritized {
+		line = target.Prioritized(line...)
+	}
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Dir, cmd.Env = sh.Dir, append(os.Environ(), sh.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 )
@@ -38,7 +37,7 @@ func Checkout(home string) (Installation, error) {
 func (in Installation) Command(script string, args ...string) *exec.Cmd {
 	line := append([]string{"sh", filepath.Join(in.Root, "bin", script)}, args...)
 	if script == "tools.sh" {
-		line = slices.Concat(examplePriority(), line)
+		line = Prioritized(line...)
 	}
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Dir = in.Home
@@ -46,17 +45,6 @@ func (in Installation) Command(script string, args ...string) *exec.Cmd {
 	cmd.SysProcAttr = diesWithParent()
 	return cmd
 }
-
-// examplePriority returns the command prefix that raises the CPU priority of an example program, if this user may do
-// so. The Java examples have a fixed timeout of 3 s, which includes the class loading of their first send. At the
-// default priority they exceed it while other tests keep the CPUs busy.
-var examplePriority = sync.OnceValue(func() []string {
-	const niceness = "-7"
-	if out, err := exec.Command("nice", "-n", niceness, "nice").CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != niceness {
-		return nil
-	}
-	return []string{"nice", "-n", niceness}
-})
 
 // root returns the root directory of the checkout.
 var root = sync.OnceValues(func() (string, error) {
