@@ -106,6 +106,7 @@ func (t *Timer) recover(checkpointValid bool) error {
 	}
 	t.logger.Warn().Str("file", t.wheel.name).Msg("timer wheel is inconsistent with the timer log; rebuilding it from the log")
 	t.wheel.reset()
+	t.readMs = min(t.deliveredMs, t.nowMs()) // replayEntry may have lowered it
 	clear(t.enqueued)
 	return t.recover(false)
 }
@@ -140,7 +141,7 @@ func (t *Timer) discardFrom(tail int64) error {
 		return readErr == nil
 	})
 	if err = errors.Join(err, readErr); err == nil && t.next < t.saved.next {
-		t.saved.next = t.next
+		t.saved.next, t.replayEnd = t.next, t.saved.next
 		err = t.saved.write(t.fs, t.checkpointFile())
 	}
 	if err != nil {
@@ -183,9 +184,10 @@ func (t *Timer) rewrite(checkpointValid bool, tail int64) error {
 }
 
 // replayEntry adds an entry to the wheel if its message may be undelivered: the entry was written after the checkpoint,
-// or is due after the checkpoint's time.
+// or is due after the checkpoint's time. A Java slave also writes entries for messages that its master has delivered;
+// they have a negative delay and are due before that time.
 func (t *Timer) replayEntry(pos int64, e *logEntry) {
-	if pos >= t.unsavedPos || e.dueMs() >= t.readMs {
+	if pos >= t.unsavedPos && e.delayMs >= 0 || e.dueMs() >= t.readMs {
 		t.wheel.add(e, pos)
 		t.readMs = min(t.readMs, e.dueMs())
 		t.dirty = true

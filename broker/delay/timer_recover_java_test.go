@@ -110,6 +110,39 @@ func TestAnEntryWithANegativeDelayIsValid(t *testing.T) {
 	})
 }
 
+// A Java slave that catches up enqueues a message that its master has delivered.
+func TestAnOverdueEntryOfAJavaSlaveIsNotDeliveredAgain(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 0, 3, true)
+	s.change(0, func(e *logEntry) { e.writeMs, e.delayMs = e.dueMs()+1000, -1000 })
+	s.deliverTheFirst()
+	s.requireEachDeliveredOnce()
+}
+
+// deliverTheFirst records in the checkpoint that the first message is delivered.
+func (s *javaStore) deliverTheFirst() {
+	s.t.Helper()
+	s.clock.Advance(3 * time.Second)
+	s.q.put["0"] = 1
+	require.NoError(s.t, (&checkpoint{readMs: s.clock.Now().UnixMilli(), next: 3}).write(s.disk, "/store/config/timercheck"))
+}
+
+func TestDiscardedEntriesOfDeliveredMessagesAreNotEnqueuedAgain(t *testing.T) {
+	s := newJavaStore(t, []int{0, 0, 1, 2}, 0, 3, true)
+	s.change(0, func(e *logEntry) { e.phyOffset = 1 })
+	s.deliverTheFirst()
+	s.requireEachDeliveredOnce()
+}
+
+// A checkpoint at the end of a full file is valid: the wheel is loaded, so a changed precision is detected.
+func TestACheckpointAtTheEndOfAFileIsValid(t *testing.T) {
+	s := newJavaStore(t, []int{0, 0, 0, 0, 1, 2}, 6*entryBytes+20, 3, true)
+	timer := newTestTimer(s.disk, s.q, s.clock)
+	timer.precisionMs, timer.wheel.precisionMs = 100, 100
+	require.ErrorContains(t, timer.Open(), "start with timerPrecisionMs=1000")
+	require.NoError(t, timer.Close())
+	s.requireEachDeliveredOnce()
+}
+
 // Recovery discards an entry without a message, and the entries after it. Their messages are enqueued again, even if
 // the first start ends before its first checkpoint.
 func TestDiscardedEntriesAreEnqueuedAgain(t *testing.T) {

@@ -350,13 +350,14 @@ func (l *timerLog) walk(pos int64, fn func(pos int64, e *logEntry) bool) (end in
 
 // reaches reports whether the log has entries up to pos. Its files have a fixed size, so end does not tell.
 func (l *timerLog) reaches(pos int64) (ok bool, err error) {
-	if pos < l.begin() || pos >= l.end() || pos%l.fileSize%entryBytes != 0 {
-		return false, nil
+	if pos <= l.begin() || pos > l.end() || pos%l.fileSize%entryBytes != 0 {
+		return pos == l.begin(), nil
 	}
-	if pos%l.fileSize == 0 {
-		return true, nil
+	last := pos - entryBytes
+	if pos%l.fileSize == 0 { // the previous file has an end marker after its last entry
+		last = pos - l.fileSize + (l.fileSize-timerBlankBytes-entryBytes)/entryBytes*entryBytes
 	}
-	_, err = l.walk(pos-entryBytes, func(int64, *logEntry) bool {
+	_, err = l.walk(last, func(int64, *logEntry) bool {
 		ok = true
 		return false
 	})
