@@ -61,7 +61,10 @@ func (t *Timer) Open() error {
 	}
 	if tail := t.entries.tail; tail < saved.logPos {
 		t.logger.Warn().Int64("end", tail).Int64("saved", saved.logPos).Msg("the timer log is shorter than the timer checkpoint records; rebuilding the missing entries from the timer topic")
-		t.saved.logPos, t.next, t.replayEnd = tail, 0, saved.next
+		t.saved.logPos, t.saved.next, t.next, t.replayEnd = tail, 0, 0, saved.next
+		if err := t.saved.write(t.fs, t.checkpointFile()); err != nil { // persist before the log grows past the old position
+			return err
+		}
 	}
 	t.enqueuedTo.Store(t.next)
 	t.setStartupBarrier()
@@ -187,7 +190,7 @@ func (t *Timer) rewrite(checkpointValid bool, tail int64) error {
 // or is due after the checkpoint's time. A Java slave also writes entries for messages that its master has delivered;
 // they have a negative delay and are due before that time.
 func (t *Timer) replayEntry(pos int64, e *logEntry) {
-	if pos >= t.unsavedPos && e.delayMs >= 0 || e.dueMs() >= t.readMs {
+	if pos >= t.unsavedPos && e.delayMs >= 0 || e.dueMs() >= min(t.deliveredMs, t.nowMs()) {
 		t.wheel.add(e, pos)
 		t.readMs = min(t.readMs, e.dueMs())
 		t.dirty = true

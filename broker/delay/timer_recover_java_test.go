@@ -118,6 +118,17 @@ func TestAnOverdueEntryOfAJavaSlaveIsNotDeliveredAgain(t *testing.T) {
 	s.requireEachDeliveredOnce()
 }
 
+// An ordinary entry after the checkpoint is delivered even if it is due earlier. That must not make the next, overdue
+// entry look undelivered.
+func TestAnOverdueEntryAfterAnOrdinaryOneIsNotDeliveredAgain(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 0, 3, true)
+	s.change(entryBytes, func(e *logEntry) { e.writeMs, e.delayMs = e.dueMs()+1000, -1000 })
+	s.clock.Advance(4 * time.Second)
+	s.q.put["1"] = 1
+	require.NoError(t, (&checkpoint{readMs: s.clock.Now().UnixMilli(), next: 3}).write(s.disk, "/store/config/timercheck"))
+	s.requireEachDeliveredOnce()
+}
+
 // deliverTheFirst records in the checkpoint that the first message is delivered.
 func (s *javaStore) deliverTheFirst() {
 	s.t.Helper()
@@ -152,36 +163,77 @@ func TestDiscardedEntriesAreEnqueuedAgain(t *testing.T) {
 	s.requireEachDeliveredOnce()
 }
 
-// A rebuild truncates the timer log at a corrupt entry, and its first save replaces the wheel but not the checkpoint.
-func TestACrashAfterARebuildLosesNothing(t *testing.T) {
-	s := newJavaStore(t, []int{0, 1, 2}, 3*entryBytes, 3, false)
-	s.change(entryBytes, func(e *logEntry) { e.magic = 0 })
-	timer, errDisk := s.open(), errors.New("the disk failed")
-	s.disk.SetFault(func(op vfs.Op) error {
-		if path.Dir(op.Name) == path.Dir(timer.checkpointFile()) {
-			return errDisk
-		}
-		return nil
-	})
-	require.ErrorIs(t, timer.save(t.Context()), errDisk)
+// The entries stay until the lowered checkpoint is on disk.
+func TestEntriesAreNotDiscardedIfTheCheckpointFails(t *testing.T) {
+	s := newJavaStore(t, []int{0, 0, 1, 2}, entryBytes, 3, true)
+	s.change(entryBytes, func(e *logEntry) { e.phyOffset = 1 })
+	timer := newTestTimer(s.disk, s.q, s.clock)
+	s.failCheckpoints()
+	require.ErrorIs(t, timer.Open(), errDiskFailed)
 	s.disk.SetFault(nil)
 	require.NoError(t, timer.Close())
 	s.requireEachDeliveredOnce()
 }
 
-// unreadableLog fails to read any message.
-type unreadableLog struct {
-	*timerQueue
-	err error
+var errDiskFailed = errors.New("the disk failed")
+
+func (s *javaStore) failCheckpoints() {
+	s.disk.SetFault(func(op vfs.Op) error {
+		if op.Changes() && path.Dir(op.Name) == "/store/config" {
+			return errDiskFailed
+		}
+		return nil
+	})
 }
 
-func (l unreadableLog) Message(int64) (*message.Message, error) { return nil, l.err }
-
-func TestACommitLogReadErrorDoesNotTruncateTheTimerLog(t *testing.T) {
-	s := newJavaStore(t, []int{0, 1, 2}, 0, 3, true)
-	timer, errDisk := newTestTimer(s.disk, s.q, s.clock), errors.New("the disk failed")
-	timer.log = unreadableLog{s.q, errDisk}
-	require.ErrorIs(t, timer.Open(), errDisk)
+// A start finds the timer log truncated, and reads the queue again. The log grows past the position in the old checkpoint
+// before the first save. After a crash at that point, the old queue offset would skip the last message.
+func TestACrashWhileTheQueueIsReadAgainLosesNothing(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 3*entryBytes, 3, false)
+	s.change(2*entryBytes, func(e *logEntry) { e.magic = 0 })
+	timer, m := s.open(), s.q.waiting[0]
+	dueMs, _ := dueTime(m)
+	require.NoError(t, timer.addToWheel(m, m.PhyOffset, 1000, dueMs, s.clock.Now().UnixMilli()))
+	require.NoError(t, timer.entries.flush())
 	require.NoError(t, timer.Close())
 	s.requireEachDeliveredOnce()
+}
+
+// A rebuild truncates the timer log at a corrupt entry, and its first save replaces the wheel but not the checkpoint.
+func TestACrashAfterARebuildLosesNothing(t *testing.T) {
+	s := newJavaStore(t, []int{0, 1, 2}, 3*entryBytes, 3, false)
+	s.change(entryBytes, func(e *logEntry) { e.magic = 0 })
+	timer := s.open()
+	s.failCheckpoints()
+	require.ErrorIs(t, timer.save(t.Context()), errDiskFailed)
+	s.disk.SetFault(nil)
+	require.NoError(t, timer.Close())
+	s.requireEachDeliveredOnce()
+}
+
+// unreadableLog fails the first read of the message at phyOffset.
+type unreadableLog struct {
+	*timerQueue
+	phyOffset int64
+	failed    bool
+}
+
+func (l *unreadableLog) Message(phyOffset int64) (*message.Message, error) {
+	if phyOffset == l.phyOffset && !l.failed {
+		l.failed = true
+		return nil, errDiskFailed
+	}
+	return l.timerQueue.Message(phyOffset)
+}
+
+func TestACommitLogReadErrorDoesNotTruncateTheTimerLog(t *testing.T) {
+	for _, phyOffset := range []int64{0, 1000} { // the message of an accepted entry, and of a discarded one
+		s := newJavaStore(t, []int{0, 0, 1, 2}, 0, 3, true)
+		s.change(entryBytes, func(e *logEntry) { e.phyOffset = 1 })
+		timer := newTestTimer(s.disk, s.q, s.clock)
+		timer.log = &unreadableLog{timerQueue: s.q, phyOffset: phyOffset}
+		require.ErrorIs(t, timer.Open(), errDiskFailed)
+		require.NoError(t, timer.Close())
+		s.requireEachDeliveredOnce()
+	}
 }
