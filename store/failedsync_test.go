@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testkit"
@@ -163,6 +164,20 @@ func TestCacheLostOnTheSameBoot(t *testing.T) {
 			m.s.release()
 		})
 	}
+}
+
+func TestAKilledEmptyStoreReportsNoDataLoss(t *testing.T) {
+	m, cfg := vfs.NewMem(), smallConfig("/store")
+	require.NoError(t, newStore(t, m, cfg).Close()) // writes the queue list
+	newStore(t, m, cfg).release()
+	var log strings.Builder
+	deps := newDeps(m)
+	deps.Log = zerolog.New(&log)
+	s, err := Open(cfg, deps)
+	require.NoError(t, err)
+	s.release()
+	require.NotContains(t, log.String(), "lost unflushed data")
+	require.Contains(t, log.String(), `"before":"killed"`)
 }
 
 // The start after a failed fsync evicts commit log pages before rewriting them. A kill at any point loses nothing.

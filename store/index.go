@@ -230,6 +230,12 @@ func (x *keyIndex) last() indexHeader {
 	return indexHeader{count: 1}
 }
 
+// hasKeysFrom reports whether the index has a key of a record at or after phyOffset.
+func (x *keyIndex) hasKeysFrom(phyOffset int64) bool {
+	h := x.last()
+	return h.endPhy >= phyOffset && (h.endPhy > 0 || h.count > 1) // an empty index ends at 0 too
+}
+
 // begin locks the index for adding keys; end writes the buffered entries and unlocks it.
 func (x *keyIndex) begin() { x.mu.Lock() }
 

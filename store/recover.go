@@ -384,7 +384,7 @@ func (r *recovery) checkDataLoss(end int64, stop error) error {
 	if r.shutdown == shutdownKilled && end >= known {
 		at, more := r.recordAfter(end)
 		switch {
-		case more && r.unwritten(end, at), s.index != nil && s.index.last().endPhy >= end:
+		case more && r.unwritten(end, at), s.index != nil && s.index.hasKeysFrom(end):
 			return fmt.Errorf("%w from %d on", errCacheLost, end)
 		case more:
 			known, what = at, "there is a record at"
