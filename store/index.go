@@ -260,10 +260,8 @@ func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), l
 // addHashes indexes a record under its key hashes. It is idempotent: records already indexed are skipped, and a record
 // that an error interrupted gets its remaining keys.
 func (x *keyIndex) addHashes(phyOffset, storeMs int64, hashes []int32) error {
-	h := x.last()
-	known := h.count > 1 || h.endPhy > 0
 	resumed := x.part.keys > 0 && phyOffset == x.part.phyOffset
-	if known && phyOffset <= h.endPhy && !resumed {
+	if x.hasKeysFrom(phyOffset) && !resumed {
 		return nil
 	}
 	if !resumed {

@@ -4,7 +4,6 @@ package delay
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand"
 	"path"
@@ -21,7 +20,6 @@ import (
 // The timer crashes with some files written but not fsynced, restarts and saves a checkpoint; then the power fails.
 // Every message is still delivered exactly once.
 func TestTimerLosesNothingInCrashes(t *testing.T) {
-	errDisk := errors.New("the disk failed")
 	for _, crashPoint := range []string{"timerlog", "timerwheel", "timerwheel-new", "config", "killed"} {
 		for seed := int64(0); seed < 20; seed += int64(testkit.Sparse(20)) {
 			disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
@@ -48,12 +46,12 @@ func TestTimerLosesNothingInCrashes(t *testing.T) {
 				require.NoError(t, err)
 				disk.SetFault(func(op vfs.Op) error {
 					if op.Syncs() && (crashPoint == "killed" && path.Base(op.Name) == "timerwheel" || path.Base(op.Name) == crashPoint || path.Base(path.Dir(op.Name)) == crashPoint) {
-						return errDisk
+						return errDiskFailed
 					}
 					return nil
 				})
 				if err := timer.save(context.Background()); err != nil {
-					require.ErrorIs(t, err, errDisk)
+					require.ErrorIs(t, err, errDiskFailed)
 				}
 				disk.SetFault(nil)
 				if crashPoint == "killed" {
