@@ -104,7 +104,7 @@ func (r *electedMaster) CheckWritable() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.set.size < r.inSyncReplicas() {
+	if len(r.set.committed) < r.inSyncReplicas() {
 		return protocol.Errorf(protocol.ServiceNotAvailable, "fewer replicas are in sync than inSyncReplicas requires")
 	}
 	return nil
@@ -122,10 +122,11 @@ func (r *electedMaster) inSyncReplicas() int {
 	}
 }
 
+// isInSync reports whether the slave could take over now. A slave that is still joining the SyncStateSet could not.
 func (r *electedMaster) isInSync(slave *ha.Replica, _ int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Contains(r.set.required, replicaOf(slave))
+	return slices.Contains(r.set.committed, replicaOf(slave))
 }
 
 func replicaOf(slave *ha.Replica) election.Replica {
@@ -200,7 +201,7 @@ func (r *electedMaster) awaitVersion(ctx context.Context, version int64) error {
 				lagging = append(lagging, replica.Broker)
 			}
 		}
-		return len(lagging) == 0 && r.set.size >= r.inSyncReplicas(), lagging
+		return len(lagging) == 0 && len(r.set.committed) >= r.inSyncReplicas(), lagging
 	})
 }
 

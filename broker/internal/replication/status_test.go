@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/ha"
 	"rocketd/protocol"
 )
 
@@ -16,4 +17,14 @@ func TestSlavesAreNamedByTheirHosts(t *testing.T) {
 	require.Len(t, slowest, 2)
 	require.EqualValues(t, 4, slowest["10.0.0.2"].Diff, "the largest lag")
 	require.Equal(t, "[fd00::2]:9", slowest["fd00::2"].Addr)
+}
+
+// An operator who sees "in sync" may kill the master, so the slave must be electable by then.
+func TestAJoiningSlaveIsReportedInSyncOnlyAfterTheCommit(t *testing.T) {
+	master := &electedMaster{set: newSyncStateSet(one, setOf(one))}
+	slave := &ha.Replica{Who: ha.Greeting{Broker: two.Broker, Log: two.Log}}
+	require.True(t, master.set.propose(setOf(one), setOf(one, two), replicas{two: {offset: 0}}.progress))
+	require.False(t, master.isInSync(slave, 0))
+	master.setCommitted(setOf(one, two))
+	require.True(t, master.isInSync(slave, 0))
 }

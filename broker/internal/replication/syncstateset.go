@@ -29,7 +29,8 @@ type syncStateSet struct {
 	// required are the replicas that must have a message before it is confirmed: the committed SyncStateSet and, while
 	// a change is being committed, the joining replicas.
 	required []election.Replica
-	size     int // the number of replicas in the SyncStateSet that Raft has committed
+	// committed is the SyncStateSet that Raft has committed. Only its members can be elected.
+	committed []election.Replica
 
 	// confirmOffset is the lowest offset that the master and every required replica have fsynced. Consumers see the
 	// messages below it. It never decreases, and is -1 until all required replicas have connected.
@@ -48,12 +49,12 @@ func newSyncStateSet(master election.Replica, members []election.Replica) *syncS
 }
 
 // commit sets the members that Raft has committed.
-func (s *syncStateSet) commit(members []election.Replica) { s.required, s.size = members, len(members) }
+func (s *syncStateSet) commit(members []election.Replica) { s.required, s.committed = members, members }
 
 // propose prepares the change from current to next. Until commit, the members of both sets are required, so that either
 // outcome is safe. It reports whether the change may go to Raft: a joining replica must have everything confirmed.
 func (s *syncStateSet) propose(current, next []election.Replica, progress func(election.Replica) replicaProgress) bool {
-	s.required, s.size = slices.Clone(current), len(current)
+	s.required, s.committed = slices.Clone(current), current
 	ready := true
 	for _, r := range next {
 		if !slices.Contains(s.required, r) {
@@ -80,7 +81,7 @@ func (s *syncStateSet) advance(offsetOf func(election.Replica) int64, inSyncRepl
 	for _, r := range s.required {
 		lowest = min(lowest, offsetOf(r))
 	}
-	if s.size >= inSyncReplicas {
+	if len(s.committed) >= inSyncReplicas {
 		s.ackOffset = max(s.ackOffset, lowest)
 	}
 	if lowest <= s.confirmOffset {
