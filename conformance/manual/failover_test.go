@@ -75,6 +75,9 @@ func TestMigrationOfADLedgerGroup(t *testing.T) {
 		hosts = append(hosts, installWith(t, filepath.Join(g.Home(i), "broker.conf"), g.Names.Addr))
 	}
 	g.Start(target.Java)
+	for _, m := range g.Members {
+		m.Prioritize()
+	}
 	g.Fill(g.Master(), acked)
 	awaitHealthy(hosts[0], 3)
 
@@ -150,6 +153,7 @@ func TestMigrationOfControllerMode(t *testing.T) {
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, java.Kill()) })
+		java.Prioritize()
 		home := filepath.Join(c.Home, folder)
 		hosts = append(hosts, &controlledHost{Shell: installWith(t, filepath.Join(home, "broker.conf"), c.Names.Addr), java: java, store: filepath.Join(home, "store")})
 		repeatUntil(operator, status, fmt.Sprint("#SyncStateSetNums\t", i+1))
