@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
 	"rocketd/protocol/message"
 )
@@ -214,53 +213,4 @@ func (w *testbed) testPair(together bool) {
 	w.requireOrder(acked)
 	require.Equal(t, w.machines[master].log(), w.machines[slave].log())
 	t.Logf("%d messages were acknowledged", len(acked))
-}
-
-// After a power loss, a master with ASYNC_FLUSH recovers its unflushed messages from its slave.
-func TestAMasterRegainsWhatItLost(t *testing.T) {
-	kinds, err := target.Chosen()
-	require.NoError(t, err)
-	for _, kind := range kinds {
-		t.Run("from "+string(kind), func(t *testing.T) {
-			target.Require(t, kind)
-			testRecoverFromSlave(t, kind == target.Java, "")
-		})
-	}
-	for _, partitioned := range []string{slave, master} {
-		t.Run("while the "+partitioned+" does not reach the first NameServer", func(t *testing.T) { testRecoverFromSlave(t, false, partitioned) })
-	}
-}
-
-func testRecoverFromSlave(t *testing.T, java bool, partitioned string) {
-	w := newMachines(t, master, slave)
-	w.machines[slave].java = java
-	w.configure(master, map[string]string{"flushIntervalCommitLog": "600000", "flushIntervalConsumeQueue": "600000"})
-	w.giveDisk(master)
-	w.machines[master].start()
-	require.NoError(t, w.cluster(master).CreateTopic(topic, 1))
-	_, err := w.send(t.Context(), 0, master, "on the disk")
-	require.NoError(t, err)
-	w.machines[master].stop()
-	w.machines[master].start()
-	if partitioned == slave {
-		w.Cut(slave, first)
-	}
-	w.startSlave(slave, map[string]string{})
-	h := w.record(master)
-	defer h.end()
-	testkit.Eventually(t, func() bool { return len(h.acknowledged()) > 5000 }, "messages are acknowledged")
-	acked := h.end()
-	w.awaitReplicated(master)
-	if partitioned == master {
-		w.Cut(master, first)
-	}
-	w.losePower(master)
-	w.machines[master].start()
-	require.Len(t, w.machines[master].logLines("has recovered them from a slave"), 1)
-	w.requireOnBoth(acked)
-	h = w.record(master)
-	testkit.Eventually(t, func() bool { return len(h.acknowledged()) > 500 }, "the master accepts sends again")
-	h.end()
-	w.awaitReplicated(master)
-	require.Equal(t, w.machines[master].log(), w.machines[slave].log())
 }

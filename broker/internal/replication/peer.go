@@ -74,7 +74,7 @@ func (n *node) callJSON(ctx context.Context, addr string, req *protocol.Command,
 func (n *node) fetchLogRange(ctx context.Context, addr string) (minOffset, maxOffset int64, err error) {
 	body, err := n.fetch(ctx, addr, request(protocol.GetBrokerRuntimeInfo))
 	switch {
-	case errors.Is(err, ha.ErrAway) || err != nil && n.epoch != nil && !n.controlled.javaMaster.Load():
+	case errors.Is(err, ha.ErrAway), rpc.Rejected(err, protocol.SystemBusy), err != nil && n.epoch != nil && !n.controlled.javaMaster.Load():
 		return 0, 0, err
 	case err != nil:
 		return 0, 0, nil //nolint:nilerr // a Java Broker without messages fails this request

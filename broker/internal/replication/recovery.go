@@ -10,7 +10,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +21,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/ha"
+	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -25,63 +29,87 @@ import (
 )
 
 const (
-	findSlaveTimeout     = 3 * time.Second
-	probeTimeout         = time.Second     // the timeout of the check whether another master is running
-	recoveryIdleTimeout  = 2 * time.Second // recovery gives up if the slave sends no data for this long
-	recoveryPollInterval = 5 * time.Millisecond
+	recoveryRetryPeriod   = 30 * time.Second // no attempt begins later than this after the first
+	recoveryRetryInterval = 500 * time.Millisecond
+	probeTimeout          = time.Second      // the timeout of the check whether another master is running
+	recoveryIdleTimeout   = 10 * time.Second // an attempt fails if the slave sends no data for this long
+	recoveryPollInterval  = 5 * time.Millisecond
 	// maxNewTopicAge is the age up to which a topic may not have been replicated before a failover.
 	maxNewTopicAge = time.Minute
 )
 
-// recoverFromSlave copies from a slave the messages that this master lost in a crash. It gives up if no slave responds.
+// recoverFromSlave copies from a slave the messages that this master lost in a crash. If it gives up, the master starts
+// without them.
 func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	marks := r.store.Marks()
 	if !r.store.Crashed() || marks.Appended == marks.Min || !r.Cluster.HasNameServers() {
 		return nil
 	}
-	source, end, err := r.findSlaveAhead(ctx, marks.Appended)
-	if err == nil && end > 0 {
-		err = r.replicateFrom(ctx, source, end)
-	}
+	slave, err := r.copyWithRetries(ctx)
 	now := r.maxOffset()
-	if err != nil {
+	var stopped error
+	if ctx.Err() != nil { // the store keeps reporting the crash only if the startup ends here
+		stopped = errors.New("stopped before crash recovery had checked the slaves for lost messages: the next start tries again")
+	} else if err != nil {
 		r.Log.Warn().Err(err).Int64("has", now).Msg("crash recovery failed to check the slaves for messages that this master has lost")
 	}
 	if now == marks.Appended {
-		return nil
+		return stopped
 	}
-	r.Log.Warn().Str("slave", source.addr).Int64("from", marks.Appended).Int64("bytes", now-marks.Appended).
+	r.Log.Warn().Str("slave", slave).Int64("from", marks.Appended).Int64("bytes", now-marks.Appended).
 		Msg("this master lost messages in a power failure and has recovered them from a slave")
-	return errors.Join(r.dropDeletedQueues(), r.createMissingTopics())
+	return errors.Join(stopped, r.dropDeletedQueues(), r.createMissingTopics())
 }
 
-// findSlaveAhead returns the slave with the longest commit log and its max offset, or 0 if none exceeds the offset own.
-func (r staticMaster) findSlaveAhead(ctx context.Context, own int64) (source masterAddrs, end int64, err error) {
-	ctx, cancel := clockwork.WithTimeout(ctx, r.Clock, findSlaveTimeout)
-	defer cancel()
-	members, err := r.Cluster.AllMembers(ctx)
-	if err != nil {
-		return source, 0, err
-	}
-	registered := members[r.cfg.BrokerID] // the registered master: this Broker's old entry, or its replacement
-	delete(members, r.cfg.BrokerID)
-	for _, addr := range members {
-		_, theirs, fetchErr := r.fetchLogRange(ctx, addr)
-		err = errors.Join(err, fetchErr)
-		if theirs > max(own, end) {
-			end, source.addr = theirs, addr
+// copyWithRetries copies what any slave has beyond this master's commit log, and returns the last slave that had more.
+// It retries for recoveryRetryPeriod while a NameServer times out, or a registered slave is unreachable or busy: once
+// the master has stored a new message, the commit logs have diverged.
+func (r staticMaster) copyWithRetries(ctx context.Context) (slave string, err error) {
+	for began, attempt := r.Clock.Now(), 1; ; attempt++ {
+		members, err := r.Cluster.AllMembers(ctx)
+		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+		registered := members[r.cfg.BrokerID] // the registered master: this Broker's old entry, or its replacement
+		delete(members, r.cfg.BrokerID)
+		for _, id := range slices.Sorted(maps.Keys(members)) {
+			before := r.maxOffset()
+			failed := r.copyIfAhead(ctx, members[id], registered)
+			if r.maxOffset() > before {
+				slave = members[id]
+			}
+			if failed != nil {
+				retry = retry || errors.Is(failed, ha.ErrAway) || rpc.Rejected(failed, protocol.SystemBusy)
+				cause := strings.TrimPrefix(failed.Error(), ha.ErrAway.Error()+": ") // that text calls the slave a master
+				err = errors.Join(err, fmt.Errorf("slave %s: %s", members[id], cause))
+			}
 		}
+		if !retry || ctx.Err() != nil || r.Clock.Since(began) >= recoveryRetryPeriod {
+			return slave, err
+		}
+		if attempt == 1 {
+			r.Log.Warn().Err(err).Stringer("limit", recoveryRetryPeriod).
+				Msg("crash recovery cannot check the slaves for lost messages yet; the master retries before it serves requests")
+		}
+		run.Sleep(ctx, r.Clock, recoveryRetryInterval)
 	}
-	if source.addr == "" {
-		return source, 0, err
+}
+
+// copyIfAhead replicates the commit log of the slave at addr, if that continues this master's.
+func (r staticMaster) copyIfAhead(ctx context.Context, addr, registeredMaster string) error {
+	_, end, err := r.fetchLogRange(ctx, addr)
+	if err != nil || end <= r.maxOffset() {
+		return err
 	}
-	if source.haAddr, err = r.fetchHAAddr(ctx, source.addr); err != nil {
-		return source, 0, err
+	haAddr, err := r.fetchHAAddr(ctx, addr)
+	if err != nil {
+		return err
 	}
-	if _, err = r.checkCommitLog(ctx, source.addr, nil); err == nil && registered != "" && r.isRunning(ctx, registered) {
-		err = fmt.Errorf("%s has replaced this master", registered)
+	if _, err := r.checkCommitLog(ctx, addr, nil); err != nil {
+		return err
 	}
-	return source, end, err
+	if registeredMaster != "" && r.isRunning(ctx, registeredMaster) {
+		return fmt.Errorf("%s has replaced this master", registeredMaster)
+	}
+	return r.replicateFrom(ctx, masterAddrs{addr: addr, haAddr: haAddr}, end)
 }
 
 func (r staticMaster) fetchHAAddr(ctx context.Context, addr string) (string, error) {
@@ -120,7 +148,7 @@ func (r staticMaster) replicateFrom(ctx context.Context, source masterAddrs, end
 		if now := r.maxOffset(); now > offset {
 			offset, since = now, r.Clock.Now()
 		} else if r.Clock.Since(since) >= recoveryIdleTimeout {
-			err = fmt.Errorf("timed out replicating the slave's commit log, which ends at %d", end)
+			err = fmt.Errorf("%w: timed out replicating the slave's commit log, which ends at %d", ha.ErrAway, end)
 			break
 		}
 		run.Sleep(ctx, r.Clock, recoveryPollInterval)

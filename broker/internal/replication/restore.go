@@ -23,8 +23,10 @@ import (
 	"rocketd/protocol"
 )
 
-// restoreInterval is how often a running master with lost files checks for a slave.
-const restoreInterval = time.Second
+const (
+	restoreInterval  = time.Second // how often a running master with lost files checks for a slave
+	findSlaveTimeout = 3 * time.Second
+)
 
 // RestoreMetadata restores a static master's lost metadata files from a slave. Call it after loading the metadata and
 // before writing any. Slaves replicate the metadata anyway, and a Broker with lost files is never elected master.

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package replication
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"rocketd/protocol"
+	"rocketd/vfs"
+)
+
+// failingGroup is a NameServer and a slave that fail with the given errors. Each attempt takes ten seconds.
+type failingGroup struct {
+	Cluster
+	clock          *clockwork.FakeClock
+	namesrv, slave error
+	attempts       int
+}
+
+func (g *failingGroup) AllMembers(context.Context) (map[int64]string, error) {
+	g.attempts++
+	g.clock.Advance(10 * time.Second)
+	if g.namesrv != nil {
+		return nil, g.namesrv
+	}
+	return map[int64]string{1: "slave:10911"}, nil
+}
+
+func (g *failingGroup) Call(context.Context, string, *protocol.Command) (*protocol.Command, error) {
+	return nil, g.slave
+}
+
+func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		namesrv, slave error
+		attempts       int
+	}{
+		"the NameServer is not running":  {namesrv: syscall.ECONNREFUSED, attempts: 1},
+		"the NameServer is slow":         {namesrv: context.DeadlineExceeded, attempts: 3},
+		"the NameServer is unreachable":  {namesrv: os.ErrDeadlineExceeded, attempts: 3},
+		"the slave is slow":              {slave: context.DeadlineExceeded, attempts: 3},
+		"the slave's host has restarted": {slave: syscall.ECONNREFUSED, attempts: 3},
+		"the slave is busy":              {slave: protocol.Errorf(protocol.SystemBusy, "busy"), attempts: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, err := openManager(t, vfs.NewMem(), Config{}, nil)
+			require.NoError(t, err)
+			group := &failingGroup{clock: clockwork.NewFakeClock(), namesrv: c.namesrv, slave: c.slave}
+			m.Cluster, m.Clock = group, group.clock
+			defer background(t, func(ctx context.Context) error { // ends each pause between two attempts
+				for group.clock.BlockUntilContext(ctx, 1) == nil {
+					group.clock.Advance(recoveryRetryInterval)
+				}
+				return nil
+			})()
+			_, err = staticMaster{staticRole{m.node}}.copyWithRetries(t.Context())
+			require.ErrorContains(t, err, cmp.Or(c.namesrv, c.slave).Error())
+			require.NotContains(t, err.Error(), "master")
+			require.Equal(t, c.attempts, group.attempts)
+		})
+	}
+}
