@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/invariant"
-	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -28,9 +27,9 @@ import (
 
 // The allocation budgets of one request, from the decoded command to its response. The tests call Mux.Handle, which
 // allocates twice for the call and its response (3 times for a send); a connection allocates twice in decoding instead. The
-// Broker's own three are a send's properties, message id and offset, and a pull's header and batch.
+// Broker's own are a send's properties, result, message id and offset, and a pull's header and batch.
 const (
-	sendAllocs = 3 + 3
+	sendAllocs = 3 + 4
 	pullAllocs = 2 + 3
 )
 
@@ -107,15 +106,11 @@ func TestSendAllocs(t *testing.T) {
 	}
 	b := newHotBroker(t, nil)
 	req := sendCommand(bytes.Repeat([]byte("x"), 1024))
-	// On a busy machine the store falls behind, and sends take the detached path, which allocates more. Such noise only
-	// adds allocations, so measuring again cannot hide a regression.
-	var got float64
-	for range 20 {
-		testkit.Eventually(t, func() bool { return !b.store.MayWait(len(req.Body)) }, "the store catches up")
-		if got = allocs(100, func() { mustHandle(t, b, req) }); got <= sendAllocs {
-			break
-		}
+	send := func() { mustHandle(t, b, req) }
+	for range 100 { // strconv formats the first 100 queue offsets without allocating
+		send()
 	}
+	got := allocs(100, send)
 	t.Log("allocations per send:", got)
 	require.LessOrEqual(t, got, float64(sendAllocs))
 }
