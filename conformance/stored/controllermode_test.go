@@ -90,6 +90,7 @@ func TestStoresOfJavaInControllerMode(t *testing.T) {
 			w.start(1)
 			testkit.Eventually(t, func() bool { return w.at(1).hasRoles(1, 1) }, "the former slave is elected")
 			requireData(1)
+			due := w.clock.Now().Add(600 * time.Second)
 			w.at(1).send("Late", 0, "from rocketd", "TIMER_DELAY_SEC", "600")
 			w.start(2)
 			testkit.Eventually(t, func() bool { return w.at(1).hasRoles(1, 2) }, "the former master is in sync")
@@ -97,12 +98,14 @@ func TestStoresOfJavaInControllerMode(t *testing.T) {
 			w.nodes[1].stop()
 			testkit.Eventually(t, func() bool { return w.at(2).hasRoles(2, 1) }, "the former master is elected")
 			requireData(2)
-			testkit.Eventually(t, func() bool {
-				w.clock.Advance(5 * time.Second)
-				return w.at(2).end("Late", 0) >= 2
-			}, "the scheduled messages are delivered")
+			// A clock jump under a running Broker times out its requests to the controller, which then holds an election.
+			w.nodes[2].stop()
+			w.clock.Advance(w.clock.Until(due) - 4*time.Second)
+			w.start(2)
+			testkit.Eventually(t, func() bool { return w.at(2).hasRoles(2, 1) }, "the master is elected again")
+			testkit.Eventually(t, func() bool { return w.at(2).end("Late", 0) >= 2 }, "the scheduled messages are delivered")
 			require.Equal(t, []string{"from Java", "from rocketd"}, w.at(2).bodies("Late"))
-			require.Greater(t, w.at(2).read("Late", 0)[1].StoreTimestampMs, written.Add(599*time.Second).UnixMilli())
+			require.Greater(t, w.at(2).read("Late", 0)[1].StoreTimestampMs, due.Add(-2*time.Second).UnixMilli())
 			for id := 1; id <= 2; id++ {
 				identity, err := os.ReadFile(filepath.Join(w.store(dir, id), "brokerIdentity"))
 				require.NoError(t, err)
