@@ -279,6 +279,14 @@ func (s *Store) saveCheckpoint() error {
 	})
 }
 
+// markRunning records that a Broker has handled the data loss that recovery found. Until then the next start reports it
+// again, also after kill -9.
+func (s *Store) markRunning() {
+	s.ran.Store(true)
+	// If this write fails, the next checkpoint repeats it. Reporting a loss twice is harmless.
+	_ = s.marker.update(func(m *markerState) { m.unreported = losses{} })
+}
+
 // markClean records a clean shutdown, after which the next start only compares the commit log's last bytes. If the
 // store never ran (a repair or a failed startup), any data loss that recovery found is reported again at the next
 // start.
@@ -287,7 +295,7 @@ func (s *Store) markClean() error {
 	return s.marker.update(func(m *markerState) {
 		m.clean, m.end, m.tailSum = true, end, s.log.tailSum(end)
 		m.commitsRecorded = s.commits.recorded.Load()
-		if !s.ran.Load() {
+		if m.unreported = (losses{}); !s.ran.Load() {
 			m.unreported = s.lost
 		}
 	})

@@ -89,6 +89,24 @@ func TestCheckpointNamesARecord(t *testing.T) {
 	require.Positive(t, number(fsys))
 }
 
+// A master waits for its slaves between Open and Run, and may be killed meanwhile.
+func TestAPowerLossIsReportedAfterAKillUntilTheStoreHasRun(t *testing.T) {
+	fsys, cfg, _ := filled(t, 200)
+	require.NoError(t, vfs.WriteFile(fsys, "/store/abort", nil))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for start, crashed := range []bool{true, true, true, false} {
+		s, err := Open(cfg, newDeps(fsys))
+		require.NoError(t, err)
+		require.Equal(t, crashed, s.Crashed(), "start %d", start)
+		if start == 2 {
+			require.NoError(t, s.Run(ended))
+		}
+		fsys = fsys.Clone()
+		require.NoError(t, s.Close())
+	}
+}
+
 // A repair, or a startup that fails after recovery, closes the store cleanly. Its possible losses are still reported to
 // the first Broker that runs, and to no later one.
 func TestLossIsReportedUntilTheStoreHasRun(t *testing.T) {

@@ -559,12 +559,13 @@ func (r *recovery) finish(end int64, stop error) error {
 // losses determines what the store may have lost, given that the commit log ends at end. A full scan counts as a loss:
 // a rebuilt queue restarts at offset 0 if all its messages have expired.
 func (r *recovery) losses(end int64) losses {
-	var unreported losses
-	if r.markerValid {
-		unreported = r.oldMarker.unreported
-	}
 	continued := r.shutdown == shutdownClean && r.markerValid && r.closedAt == end && !r.fullScan()
-	return losses{changed: unreported.changed || !continued, endLost: unreported.endLost || r.shutdown == shutdownCrashed}
+	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost()}
+}
+
+// endLost reports whether the commit log may have lost its end since the store last ran.
+func (r *recovery) endLost() bool {
+	return r.shutdown == shutdownCrashed || r.markerValid && r.oldMarker.unreported.endLost
 }
 
 // truncateQueue removes the entries of q whose records are not in the commit log.

@@ -270,7 +270,7 @@ func (s *Store) release() {
 // Run runs the dispatcher, the flushers and retention until ctx ends. Then it dispatches and flushes everything
 // appended so far, and returns nil if that succeeds.
 func (s *Store) Run(ctx context.Context) error {
-	s.ran.Store(true)
+	s.markRunning()
 	g := run.NewGroup(ctx)
 	g.Go(0, "store.housekeeper", s.runRetention)
 	g.Go(0, "store.preparer", s.runPreparer)
