@@ -21,6 +21,8 @@ type State struct {
 	// InSync is the SyncStateSet: the replicas that have every acknowledged message. It includes the master, and the
 	// next master is elected from it.
 	InSync []Replica `json:"inSync"`
+	// Unconfirmed are the members of InSync that a controller may or may not have added. It is empty with Raft.
+	Unconfirmed []Replica `json:"-"`
 	// Safe is a commit log offset that all in-sync replicas once confirmed. One that now ends before it has lost
 	// messages.
 	Safe    int64  `json:"safe"`

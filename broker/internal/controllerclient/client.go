@@ -155,6 +155,9 @@ func (c *Client) Look() (s election.State, leads bool, changed <-chan struct{}) 
 		s = election.State{Version: g.version, Reign: g.epoch, Master: replicaOf(g.master), Requests: g.masterAddr}
 		for _, id := range union(g.inSync, c.unsure) {
 			s.InSync = append(s.InSync, replicaOf(id))
+			if !slices.Contains(g.inSync, id) {
+				s.Unconfirmed = append(s.Unconfirmed, replicaOf(id))
+			}
 		}
 	}
 	return s, c.leads, c.changed.Changed()

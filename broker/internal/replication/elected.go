@@ -124,9 +124,13 @@ func (r *electedMaster) inSyncReplicas() int {
 
 // isInSync reports whether the slave could take over now. A slave that is still joining the SyncStateSet could not.
 func (r *electedMaster) isInSync(slave *ha.Replica, _ int64) bool {
+	replica := replicaOf(slave)
+	if state, _, _ := r.epoch.voter.Look(); !slices.Contains(state.InSync, replica) || slices.Contains(state.Unconfirmed, replica) {
+		return false
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Contains(r.set.committed, replicaOf(slave))
+	return slices.Contains(r.set.committed, replica) // so that the slave also counts for inSyncReplicas
 }
 
 func replicaOf(slave *ha.Replica) election.Replica {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/election"
 	"rocketd/broker/ha"
 	"rocketd/protocol"
 )
@@ -21,10 +22,14 @@ func TestSlavesAreNamedByTheirHosts(t *testing.T) {
 
 // An operator who sees "in sync" may kill the master, so the slave must be electable by then.
 func TestAJoiningSlaveIsReportedInSyncOnlyAfterTheCommit(t *testing.T) {
-	master := &electedMaster{set: newSyncStateSet(one, setOf(one))}
+	voter := &fakeVoter{state: election.State{InSync: setOf(one)}}
+	master := &electedMaster{node: &node{epoch: NewEpoch(voter, nil, 1)}, set: newSyncStateSet(one, setOf(one))}
 	slave := &ha.Replica{Who: ha.Greeting{Broker: two.Broker, Log: two.Log}}
 	require.True(t, master.set.propose(setOf(one), setOf(one, two), replicas{two: {offset: 0}}.progress))
 	require.False(t, master.isInSync(slave, 0))
-	master.setCommitted(setOf(one, two))
+	voter.state.InSync, voter.state.Unconfirmed = setOf(one, two), setOf(two)
+	master.setCommitted(voter.state.InSync)
+	require.False(t, master.isInSync(slave, 0), "the request to the controller has timed out")
+	voter.state.Unconfirmed = nil
 	require.True(t, master.isInSync(slave, 0))
 }
