@@ -34,6 +34,12 @@ func TestAMasterRegainsWhatItLost(t *testing.T) {
 	t.Run("from a slave that is unreachable at first, after an interrupted start", func(t *testing.T) {
 		testRecoverFromSlave(t, false, "", (*machine).startWhileTheSlaveIsUnreachable)
 	})
+	t.Run("with NameServer discovery", func(t *testing.T) {
+		testRecoverFromSlave(t, false, "", func(m *machine) {
+			m.w.configure(master, map[string]string{"fetchNameSrvAddrByDnsLookup": "true"})
+			m.start()
+		})
+	})
 }
 
 // startWhileTheSlaveIsUnreachable stops the master while it waits for its slave and starts it again. The network heals

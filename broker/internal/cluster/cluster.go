@@ -6,6 +6,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,9 +32,13 @@ const (
 	stragglerTimeout = time.Second
 )
 
+// ErrNoNameServer is the error of AllMembers if the Broker's configuration names no NameServer.
+var ErrNoNameServer = errors.New("no NameServer is configured")
+
 // NameServers queries the Broker's NameServers; see registrar.Registrar.
 type NameServers interface {
 	Addrs() []string
+	LookUp(ctx context.Context) ([]string, error)
 	Query(ctx context.Context, req *protocol.Command, parse func(body []byte) error) error
 	Route(ctx context.Context, topic string) (*protocol.TopicRoute, error)
 }
@@ -59,9 +64,6 @@ type Client struct {
 func New(deps Deps) *Client {
 	return &Client{deps: deps, queues: ttlcache.New[string, []Queue](deps.Clock, routeTTL, maxRoutes)}
 }
-
-// HasNameServers reports whether any NameServer address is known.
-func (c *Client) HasNameServers() bool { return len(c.deps.NameServers.Addrs()) > 0 }
 
 // Call sends a request and returns the response if it is a success. An error response becomes an error that
 // rpc.Rejected recognizes; a handler that returns this error passes the response code on to its own client.
@@ -125,8 +127,14 @@ func (c *Client) Members(ctx context.Context) (members map[int64]string, err err
 // because a NameServer that has just started, or that a slave cannot reach, knows fewer Brokers.
 func (c *Client) AllMembers(ctx context.Context) (map[int64]string, error) {
 	addrs := c.deps.NameServers.Addrs()
-	if len(addrs) < 2 {
+	switch len(addrs) {
+	case 1:
 		return c.Members(ctx)
+	case 0: // a starting Broker has not run NameServer discovery yet
+		var err error
+		if addrs, err = c.deps.NameServers.LookUp(ctx); len(addrs) == 0 {
+			return nil, cmp.Or(err, ErrNoNameServer)
+		}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -75,6 +75,11 @@ func (r *Registrar) discover(ctx context.Context, g *run.Group) error {
 	}
 }
 
+// LookUp returns the current NameServer addresses from their source, without registering with them.
+func (r *Registrar) LookUp(ctx context.Context) ([]string, error) {
+	return r.lookUp(ctx, r.deps.Settings().Discovery)
+}
+
 func (r *Registrar) lookUp(ctx context.Context, d Discovery) ([]string, error) {
 	ctx, cancel := clockwork.WithTimeout(ctx, r.deps.Clock, discoveryTimeout)
 	defer cancel()

@@ -64,7 +64,6 @@ type Settings struct {
 type Cluster interface {
 	Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error)
 	Relay(ctx context.Context, c *remoting.Call, addr string, req *protocol.Command, longPoll time.Duration) error
-	HasNameServers() bool
 	Members(ctx context.Context) (map[int64]string, error)
 	AllMembers(ctx context.Context) (map[int64]string, error)
 	OtherMasters(ctx context.Context) ([]string, error)

@@ -15,12 +15,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/ha"
+	"rocketd/broker/internal/cluster"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -42,7 +44,7 @@ const (
 // without them.
 func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	marks := r.store.Marks()
-	if !r.store.Crashed() || marks.Appended == marks.Min || !r.Cluster.HasNameServers() {
+	if !r.store.Crashed() || marks.Appended == marks.Min {
 		return nil
 	}
 	slave, err := r.copyWithRetries(ctx)
@@ -50,7 +52,7 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	var stopped error
 	if ctx.Err() != nil { // the store keeps reporting the crash only if the startup ends here
 		stopped = errors.New("stopped before crash recovery had checked the slaves for lost messages: the next start tries again")
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, cluster.ErrNoNameServer) {
 		r.Log.Warn().Err(err).Int64("has", now).Msg("crash recovery failed to check the slaves for messages that this master has lost")
 	}
 	if now == marks.Appended {
@@ -62,22 +64,26 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 }
 
 // copyWithRetries copies what any slave has beyond this master's commit log, and returns the last slave that had more.
-// It retries for recoveryRetryPeriod while a NameServer times out, or a registered slave is unreachable or busy: once
-// the master has stored a new message, the commit logs have diverged.
+// It retries for recoveryRetryPeriod while the NameServers or a slave are unreachable or busy: once the master has stored
+// a new message, the commit logs have diverged.
 func (r staticMaster) copyWithRetries(ctx context.Context) (slave string, err error) {
+	members := map[int64]string{} // of all attempts, because a slave that restarts is unregistered meanwhile
 	for began, attempt := r.Clock.Now(), 1; ; attempt++ {
-		members, err := r.Cluster.AllMembers(ctx)
-		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+		listed, err := r.Cluster.AllMembers(ctx)
+		retry := isTransient(err)
+		maps.Copy(members, listed)
 		registered := members[r.cfg.BrokerID] // the registered master: this Broker's old entry, or its replacement
-		delete(members, r.cfg.BrokerID)
 		for _, id := range slices.Sorted(maps.Keys(members)) {
+			if id == r.cfg.BrokerID {
+				continue
+			}
 			before := r.maxOffset()
 			failed := r.copyIfAhead(ctx, members[id], registered)
 			if r.maxOffset() > before {
 				slave = members[id]
 			}
 			if failed != nil {
-				retry = retry || errors.Is(failed, ha.ErrAway) || rpc.Rejected(failed, protocol.SystemBusy)
+				retry = retry || errors.Is(failed, ha.ErrAway) || isTransient(failed)
 				cause := strings.TrimPrefix(failed.Error(), ha.ErrAway.Error()+": ") // that text calls the slave a master
 				err = errors.Join(err, fmt.Errorf("slave %s: %s", members[id], cause))
 			}
@@ -91,6 +97,15 @@ func (r staticMaster) copyWithRetries(ctx context.Context) (slave string, err er
 		}
 		run.Sleep(ctx, r.Clock, recoveryRetryInterval)
 	}
+}
+
+// isTransient reports whether a request failed although the server may be running: it is slow or busy, or the network is
+// not up yet after the boot.
+func isTransient(err error) bool {
+	_, dns := errors.AsType[*net.DNSError](err)
+	return dns || rpc.Rejected(err, protocol.SystemBusy) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) ||
+		errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
 }
 
 // copyIfAhead replicates the commit log of the slave at addr, if that continues this master's.
@@ -148,7 +163,7 @@ func (r staticMaster) replicateFrom(ctx context.Context, source masterAddrs, end
 		if now := r.maxOffset(); now > offset {
 			offset, since = now, r.Clock.Now()
 		} else if r.Clock.Since(since) >= recoveryIdleTimeout {
-			err = fmt.Errorf("%w: timed out replicating the slave's commit log, which ends at %d", ha.ErrAway, end)
+			err = fmt.Errorf("%w: timed out replicating the slave's commit log, which ends at %d, from its HA port %s", ha.ErrAway, end, source.haAddr)
 			break
 		}
 		run.Sleep(ctx, r.Clock, recoveryPollInterval)

@@ -5,6 +5,7 @@ package replication
 import (
 	"cmp"
 	"context"
+	"net"
 	"os"
 	"syscall"
 	"testing"
@@ -28,7 +29,7 @@ type failingGroup struct {
 func (g *failingGroup) AllMembers(context.Context) (map[int64]string, error) {
 	g.attempts++
 	g.clock.Advance(10 * time.Second)
-	if g.namesrv != nil {
+	if g.namesrv != nil || g.attempts > 1 { // the slave is unregistered after the first attempt
 		return nil, g.namesrv
 	}
 	return map[int64]string{1: "slave:10911"}, nil
@@ -45,7 +46,9 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 	}{
 		"the NameServer is not running":  {namesrv: syscall.ECONNREFUSED, attempts: 1},
 		"the NameServer is slow":         {namesrv: context.DeadlineExceeded, attempts: 3},
-		"the NameServer is unreachable":  {namesrv: os.ErrDeadlineExceeded, attempts: 3},
+		"the connection times out":       {namesrv: os.ErrDeadlineExceeded, attempts: 3},
+		"the network is not up":          {namesrv: syscall.ENETUNREACH, attempts: 3},
+		"DNS is not up":                  {namesrv: &net.DNSError{Err: "no such host"}, attempts: 3},
 		"the slave is slow":              {slave: context.DeadlineExceeded, attempts: 3},
 		"the slave's host has restarted": {slave: syscall.ECONNREFUSED, attempts: 3},
 		"the slave is busy":              {slave: protocol.Errorf(protocol.SystemBusy, "busy"), attempts: 3},
@@ -67,4 +70,23 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 			require.Equal(t, c.attempts, group.attempts)
 		})
 	}
+}
+
+// The next start copies the deleted topic's messages from the slave, and the deletion must still cover them.
+func TestAnInterruptedCrashRecoveryKeepsTheOffsetsOfDeletedTopics(t *testing.T) {
+	disk := vfs.NewMem()
+	m, err := openManager(t, disk, Config{}, nil)
+	require.NoError(t, err)
+	end := m.put("m")
+	m.stop()
+	require.NoError(t, vfs.WriteFile(disk, "/store/abort", nil))
+	m, err = openManager(t, disk, Config{}, nil)
+	require.NoError(t, err)
+	deleted := map[string]int64{"Deleted": 2 * end}
+	require.NoError(t, m.Topics.FollowRemoved(deleted))
+	m.Cluster = &failingGroup{clock: clockwork.NewFakeClock(), namesrv: context.Canceled}
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	require.ErrorContains(t, m.Recover(stopped), "the next start tries again")
+	require.Equal(t, deleted, m.Topics.Removed())
 }

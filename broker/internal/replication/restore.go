@@ -72,9 +72,6 @@ func (n *node) restoreWhenSlaveConnects(ctx context.Context) error {
 
 // restoreFromAnySlave restores the lost files from the first slave that passes check.
 func (n *node) restoreFromAnySlave(ctx context.Context, check func(ctx context.Context, addr string) error) (restored bool, err error) {
-	if !n.Cluster.HasNameServers() {
-		return false, nil
-	}
 	findCtx, cancel := clockwork.WithTimeout(ctx, n.Clock, findSlaveTimeout)
 	defer cancel()
 	members, err := n.Cluster.AllMembers(findCtx)

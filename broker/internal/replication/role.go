@@ -7,7 +7,6 @@ package replication
 
 import (
 	"context"
-	"errors"
 	"net"
 	"slices"
 
@@ -101,7 +100,10 @@ func (staticMaster) open()                {}
 func (r staticMaster) onArrival(a store.Arrival) { r.WakeConsumers(a) }
 
 func (r staticMaster) Recover(ctx context.Context) error {
-	if err := errors.Join(r.recoverFromSlave(ctx), r.reconcileDeletedTopics()); err != nil {
+	if err := r.recoverFromSlave(ctx); err != nil {
+		return err
+	}
+	if err := r.reconcileDeletedTopics(); err != nil { // only now is the end of the commit log final
 		return err
 	}
 	r.RepairOffsets()
