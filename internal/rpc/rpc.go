@@ -31,6 +31,9 @@ func Rejected(err error, codes ...int32) bool {
 	return ok && (len(codes) == 0 || slices.Contains(codes, e.Code))
 }
 
+// ErrNoNameServer is the error of a request to the NameServers while their list is empty.
+var ErrNoNameServer = errors.New("no NameServer is known")
+
 // IntField returns an optional extension field, or 0 if it is missing or not a number.
 func IntField(cmd *protocol.Command, key string) int64 {
 	text, _ := cmd.Field(key)

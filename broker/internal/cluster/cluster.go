@@ -32,9 +32,6 @@ const (
 	stragglerTimeout = time.Second
 )
 
-// ErrNoNameServer is the error of AllMembers if the Broker's configuration names no NameServer.
-var ErrNoNameServer = errors.New("no NameServer is configured")
-
 // NameServers queries the Broker's NameServers; see registrar.Registrar.
 type NameServers interface {
 	Addrs() []string
@@ -127,13 +124,10 @@ func (c *Client) Members(ctx context.Context) (members map[int64]string, err err
 // because a NameServer that has just started, or that a slave cannot reach, knows fewer Brokers.
 func (c *Client) AllMembers(ctx context.Context) (map[int64]string, error) {
 	addrs := c.deps.NameServers.Addrs()
-	switch len(addrs) {
-	case 1:
-		return c.Members(ctx)
-	case 0: // a starting Broker has not run NameServer discovery yet
+	if len(addrs) == 0 { // a starting Broker has not run NameServer discovery yet
 		var err error
 		if addrs, err = c.deps.NameServers.LookUp(ctx); len(addrs) == 0 {
-			return nil, cmp.Or(err, ErrNoNameServer)
+			return nil, cmp.Or(err, rpc.ErrNoNameServer)
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 )
 
@@ -40,7 +41,7 @@ func (e *rejectedError) Error() string {
 // the last error response, which says more than a connection error, or else the last error.
 func (r *Registrar) Query(ctx context.Context, req *protocol.Command, parse func(body []byte) error) error {
 	var rejected error
-	failed := errors.New("no NameServer is known")
+	failed := rpc.ErrNoNameServer
 	for _, addr := range r.Addrs() {
 		bounded, cancel := clockwork.WithTimeout(ctx, r.deps.Clock, queryTimeout)
 		resp, err := r.deps.Client.Call(bounded, addr, req)

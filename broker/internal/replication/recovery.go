@@ -22,7 +22,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/ha"
-	"rocketd/broker/internal/cluster"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -52,7 +51,7 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	var stopped error
 	if ctx.Err() != nil { // the store keeps reporting the crash only if the startup ends here
 		stopped = errors.New("stopped before crash recovery had checked the slaves for lost messages: the next start tries again")
-	} else if err != nil && !errors.Is(err, cluster.ErrNoNameServer) {
+	} else if err != nil && !errors.Is(err, rpc.ErrNoNameServer) {
 		r.Log.Warn().Err(err).Int64("has", now).Msg("crash recovery failed to check the slaves for messages that this master has lost")
 	}
 	if now == marks.Appended {
