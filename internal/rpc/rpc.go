@@ -34,6 +34,9 @@ func Rejected(err error, codes ...int32) bool {
 // ErrNoNameServer is the error of a request to the NameServers while their list is empty.
 var ErrNoNameServer = errors.New("no NameServer is known")
 
+// ErrDiscovery wraps a failure to look up the NameServers in DNS or at the address server.
+var ErrDiscovery = errors.New("NameServer discovery failed")
+
 // IntField returns an optional extension field, or 0 if it is missing or not a number.
 func IntField(cmd *protocol.Command, key string) int64 {
 	text, _ := cmd.Field(key)

@@ -6,7 +6,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,8 +125,10 @@ func (c *Client) AllMembers(ctx context.Context) (map[int64]string, error) {
 	addrs := c.deps.NameServers.Addrs()
 	if len(addrs) == 0 { // a starting Broker has not run NameServer discovery yet
 		var err error
-		if addrs, err = c.deps.NameServers.LookUp(ctx); len(addrs) == 0 {
-			return nil, cmp.Or(err, rpc.ErrNoNameServer)
+		if addrs, err = c.deps.NameServers.LookUp(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %w", rpc.ErrDiscovery, err)
+		} else if len(addrs) == 0 {
+			return nil, rpc.ErrNoNameServer
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)

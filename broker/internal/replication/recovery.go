@@ -7,6 +7,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,49 +47,51 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	if !r.store.Crashed() || marks.Appended == marks.Min {
 		return nil
 	}
-	slave, err := r.copyWithRetries(ctx)
-	now := r.maxOffset()
+	slaves, err := r.copyWithRetries(ctx)
 	var stopped error
-	if ctx.Err() != nil { // the store keeps reporting the crash only if the startup ends here
+	switch {
+	case ctx.Err() != nil: // the store keeps reporting the crash only if the startup ends here
 		stopped = errors.New("stopped before crash recovery had checked the slaves for lost messages: the next start tries again")
-	} else if err != nil && !errors.Is(err, rpc.ErrNoNameServer) {
-		r.Log.Warn().Err(err).Int64("has", now).Msg("crash recovery failed to check the slaves for messages that this master has lost")
+	case err != nil && !errors.Is(err, rpc.ErrNoNameServer):
+		r.Log.Warn().Err(err).Int64("has", r.maxOffset()).
+			Msg("crash recovery failed to check the slaves for messages that this master has lost; the master starts without them, and a slave that has them stops replicating")
+	case err == nil && slaves == 0:
+		r.Log.Info().Msg("crash recovery found no slave in the NameServers, so the master starts with the messages on its own disk")
 	}
-	if now == marks.Appended {
+	if slaves == 0 {
 		return stopped
 	}
-	r.Log.Warn().Str("slave", slave).Int64("from", marks.Appended).Int64("bytes", now-marks.Appended).
-		Msg("this master lost messages in a power failure and has recovered them from a slave")
+	// This runs even if nothing was copied, because an earlier start may have been killed after its copy.
 	return errors.Join(stopped, r.dropDeletedQueues(), r.createMissingTopics())
 }
 
-// copyWithRetries copies what any slave has beyond this master's commit log, and returns the last slave that had more.
-// It retries for recoveryRetryPeriod while the NameServers or a slave are unreachable or busy: once the master has stored
-// a new message, the commit logs have diverged.
-func (r staticMaster) copyWithRetries(ctx context.Context) (slave string, err error) {
-	members := map[int64]string{} // of all attempts, because a slave that restarts is unregistered meanwhile
+// copyWithRetries copies what any slave has beyond this master's commit log, and returns the number of slaves. It retries
+// for recoveryRetryPeriod while the NameServers or a slave are unreachable or busy: once the master has stored a new
+// message, the commit logs have diverged.
+func (r staticMaster) copyWithRetries(ctx context.Context) (int, error) {
+	slaves := map[int64]string{} // of all attempts, because a slave that restarts is unregistered meanwhile
+	registered := ""             // the registered master: this Broker's old entry, or its replacement
 	for began, attempt := r.Clock.Now(), 1; ; attempt++ {
-		listed, err := r.Cluster.AllMembers(ctx)
+		members, err := r.Cluster.AllMembers(ctx)
 		retry := isTransient(err)
-		maps.Copy(members, listed)
-		registered := members[r.cfg.BrokerID] // the registered master: this Broker's old entry, or its replacement
-		for _, id := range slices.Sorted(maps.Keys(members)) {
-			if id == r.cfg.BrokerID {
-				continue
-			}
+		registered = cmp.Or(members[r.cfg.BrokerID], registered)
+		delete(members, r.cfg.BrokerID)
+		maps.Copy(slaves, members)
+		for _, id := range slices.Sorted(maps.Keys(slaves)) {
 			before := r.maxOffset()
-			failed := r.copyIfAhead(ctx, members[id], registered)
-			if r.maxOffset() > before {
-				slave = members[id]
+			failed := r.copyIfAhead(ctx, slaves[id], registered)
+			if copied := r.maxOffset() - before; copied > 0 {
+				r.Log.Warn().Str("slave", slaves[id]).Int64("from", before).Int64("bytes", copied).
+					Msg("this master lost messages in a power failure and has recovered them from a slave")
 			}
 			if failed != nil {
 				retry = retry || errors.Is(failed, ha.ErrAway) || isTransient(failed)
 				cause := strings.TrimPrefix(failed.Error(), ha.ErrAway.Error()+": ") // that text calls the slave a master
-				err = errors.Join(err, fmt.Errorf("slave %s: %s", members[id], cause))
+				err = errors.Join(err, fmt.Errorf("slave %s: %s", slaves[id], cause))
 			}
 		}
 		if !retry || ctx.Err() != nil || r.Clock.Since(began) >= recoveryRetryPeriod {
-			return slave, err
+			return len(slaves), err
 		}
 		if attempt == 1 {
 			r.Log.Warn().Err(err).Stringer("limit", recoveryRetryPeriod).
@@ -102,7 +105,7 @@ func (r staticMaster) copyWithRetries(ctx context.Context) (slave string, err er
 // not up yet after the boot.
 func isTransient(err error) bool {
 	_, dns := errors.AsType[*net.DNSError](err)
-	return dns || rpc.Rejected(err, protocol.SystemBusy) ||
+	return dns || errors.Is(err, rpc.ErrDiscovery) || rpc.Rejected(err, protocol.SystemBusy) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) ||
 		errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH)
 }

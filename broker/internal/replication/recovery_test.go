@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/netip"
 	"os"
 	"syscall"
 	"testing"
@@ -14,7 +15,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
 
@@ -48,6 +51,7 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 		"the NameServer is slow":         {namesrv: context.DeadlineExceeded, attempts: 3},
 		"the connection times out":       {namesrv: os.ErrDeadlineExceeded, attempts: 3},
 		"the network is not up":          {namesrv: syscall.ENETUNREACH, attempts: 3},
+		"the address server fails":       {namesrv: rpc.ErrDiscovery, attempts: 3},
 		"DNS is not up":                  {namesrv: &net.DNSError{Err: "no such host"}, attempts: 3},
 		"the slave is slow":              {slave: context.DeadlineExceeded, attempts: 3},
 		"the slave's host has restarted": {slave: syscall.ECONNREFUSED, attempts: 3},
@@ -72,16 +76,22 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 	}
 }
 
-// The next start copies the deleted topic's messages from the slave, and the deletion must still cover them.
-func TestAnInterruptedCrashRecoveryKeepsTheOffsetsOfDeletedTopics(t *testing.T) {
+// afterPowerLoss returns a master that has a message in topic T, and the end offset of that message.
+func afterPowerLoss(t *testing.T) (m *testManager, end int64) {
 	disk := vfs.NewMem()
 	m, err := openManager(t, disk, Config{}, nil)
 	require.NoError(t, err)
-	end := m.put("m")
+	end = m.put("m")
 	m.stop()
 	require.NoError(t, vfs.WriteFile(disk, "/store/abort", nil))
 	m, err = openManager(t, disk, Config{}, nil)
 	require.NoError(t, err)
+	return m, end
+}
+
+// The next start copies the deleted topic's messages from the slave, and the deletion must still cover them.
+func TestAnInterruptedCrashRecoveryKeepsTheOffsetsOfDeletedTopics(t *testing.T) {
+	m, end := afterPowerLoss(t)
 	deleted := map[string]int64{"Deleted": 2 * end}
 	require.NoError(t, m.Topics.FollowRemoved(deleted))
 	m.Cluster = &failingGroup{clock: clockwork.NewFakeClock(), namesrv: context.Canceled}
@@ -89,4 +99,17 @@ func TestAnInterruptedCrashRecoveryKeepsTheOffsetsOfDeletedTopics(t *testing.T) 
 	stop()
 	require.ErrorContains(t, m.Recover(stopped), "the next start tries again")
 	require.Equal(t, deleted, m.Topics.Removed())
+}
+
+// An earlier start has copied the messages of a new topic, and was killed before it created the topic.
+func TestCrashRecoveryCreatesMissingTopicsWithoutCopying(t *testing.T) {
+	m, _ := afterPowerLoss(t)
+	host := netip.MustParseAddrPort("127.0.0.1:10911")
+	_, err := m.store.Put(&message.Message{Topic: "New", Body: []byte("m"), BornHost: host, StoreHost: host})
+	require.NoError(t, err)
+	<-m.visible
+	m.Cluster = &failingGroup{clock: clockwork.NewFakeClock(), slave: protocol.Errorf(protocol.SystemError, "the slave is empty")}
+	require.NoError(t, staticMaster{staticRole{m.node}}.recoverFromSlave(t.Context()))
+	_, known := m.Topics.Get("New")
+	require.True(t, known)
 }
