@@ -149,7 +149,10 @@ var workloads = map[string]func(s *scene){
 	},
 	"one of two Brokers is replaced at a new address (default thresholds)": func(s *scene) {
 		s.alone(defaultThresholds)
-		s.addBroker("broker-b").stop()
+		old := s.addBroker("broker-b")
+		// A Broker unregisters only if it has received the response to a registration; otherwise its stop looks like a crash.
+		await(s.t, "the Broker is ready", func() bool { return old.broker.CheckReady() == nil })
+		old.stop()
 		s.requireHealthy()
 		s.addBroker("broker-b")
 		require.False(s.t, s.requireHealthy().Incomplete, "the old address is forgotten")
