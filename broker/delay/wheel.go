@@ -8,6 +8,7 @@
 package delay
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ const (
 	wheelSlots     = 2 * 7 * 24 * 60 * 60
 	wheelSlotBytes = 32
 	wheelBytes     = wheelSlots * wheelSlotBytes
-	wheelReadBytes = 1 << 20
+	wheelReadBytes = 64 << 10
 )
 
 // slot points to the timer log entries that are due in one tick.
@@ -210,6 +211,9 @@ func (w *wheel) scan(fn func(tick int64, s slot)) error {
 		n := min(int64(len(b)), wheelBytes-at)
 		if _, err := w.file.ReadAt(b[:n], at); err != nil && !errors.Is(err, io.EOF) {
 			return err
+		}
+		if bytes.Count(b, []byte{0}) == len(b) { // most of the wheel is empty
+			continue
 		}
 		for rest := b[:n]; len(rest) > 0; rest = rest[wheelSlotBytes:] {
 			if tick := int64(binary.BigEndian.Uint64(rest)); tick > 0 {
