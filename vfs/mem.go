@@ -188,7 +188,7 @@ func (m *Mem) list(dir string) []Info {
 	dir = path.Clean(dir)
 	var infos []Info
 	for name, n := range m.files {
-		if path.Dir(name) == dir {
+		if (dir == "." || strings.HasPrefix(name, dir)) && path.Dir(name) == dir {
 			infos = append(infos, Info{Name: path.Base(name), Size: n.size})
 		}
 	}

@@ -37,6 +37,9 @@ func (d *memData) flatten() []byte {
 
 // copyOf returns n bytes at off, or fewer at the end of the data.
 func (d *memData) copyOf(off, n int64) []byte {
+	if off+n <= int64(len(d.flat)) {
+		return slices.Clone(d.flat[off : off+n])
+	}
 	p := make([]byte, min(n, d.length-off))
 	d.read(p, off)
 	return p

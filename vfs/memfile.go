@@ -199,7 +199,8 @@ func (n *memNode) redirty(page int64) {
 // sync marks all pages clean. If written is false, the fsync failed, and the dirty pages are recorded as lost.
 func (n *memNode) sync(written bool) {
 	if written {
-		n.undo, n.synced = map[int64][]byte{}, n.size
+		clear(n.undo)
+		n.synced = n.size
 		return
 	}
 	if n.lost == nil {
@@ -281,7 +282,10 @@ func (m *memMapping) Close() error {
 		m.f.n.mapped--
 	}
 	if m.f.n.mapped == 0 {
-		m.f.n.data, m.f.n.pinned, m.f.n.evicted = *m.f.n.contents(), nil, nil
+		if len(m.f.n.evicted) > 0 {
+			m.f.n.data = *m.f.n.contents()
+		}
+		m.f.n.pinned, m.f.n.evicted = nil, nil
 	}
 	return nil
 }

@@ -64,11 +64,12 @@ func (f *memFile) Renew(off, n int64, spare string) error {
 			pages = append(pages, page)
 		}
 	}
-	all := f.n.contents().flatten()[:f.n.size]
-	f.m.mu.Unlock()
 	if len(pages) == 0 {
+		f.m.mu.Unlock()
 		return nil
 	}
+	all := f.n.contents().flatten()[:f.n.size]
+	f.m.mu.Unlock()
 	from, to := pages[0]*memPage, min((pages[len(pages)-1]+1)*memPage, int64(len(all)))
 	return withSpare(f.m, spare, f.name, from, all[from:to], func() error {
 		f.m.mu.Lock()

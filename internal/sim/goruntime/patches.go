@@ -34,4 +34,9 @@ var patches = []patch{
 	{"runtime/time.go", "gp.bubble = nil", "@; gp.simProcess = nil"},
 	{"runtime/time.go", "func time_runtimeNow() (sec int64, nsec int32, mono int64) {", "@ if simSeeded() { return simNow() }"},
 	{"time/time.go", "var startNano int64 = runtimeNano() - 1", "var startNano int64"},
+
+	// Speed only: a run lasts a second, so page faults and stack growth would take much of its time.
+	{"runtime/mem_linux.go", "if debug.disablethp != 0 {", "sysHugePageOS(v, n); @"},
+	{"runtime/stack.go", "var startingStackSize uint32 = fixedStack", "var startingStackSize uint32 = 16 << 10"},
+	{"runtime/proc.go", "newg = malg(stackMin)", "newg = malg(int32(startingStackSize))"},
 }

@@ -104,7 +104,7 @@ func (r *runner) execute(req request) (o outcome) {
 		limits = fmt.Sprintf("ulimit -d %d; %s", r.memoryMB<<10, limits)
 	}
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", limits, "sh"}, r.command...)...)
-	cmd.Env = []string{WorkerEnv + "=1", "GOMAXPROCS=1", "GOGC=off", "GODEBUG=gcshrinkstackoff=1", "TZ=UTC", "HOME=/home/sim"}
+	cmd.Env = []string{WorkerEnv + "=1", "GOMAXPROCS=1", "GOGC=off", "GODEBUG=gcshrinkstackoff=1,adaptivestackstart=0", "TZ=UTC", "HOME=/home/sim"}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	cmd.WaitDelay = time.Minute
 	input, _ := json.Marshal(req) // cannot fail for these types
