@@ -66,6 +66,7 @@ func TestAnActingMasterKeepsTheAcksOfACheckpointThatItMayReadAgain(t *testing.T)
 
 func TestACheckpointThatASlaveReturnsLateIsNotRedelivered(t *testing.T) {
 	p := newAckedPop(t)
+	p.Clock = clockwork.NewFakeClockAt(time.UnixMilli(-10_000)) // the slave's clock is ahead
 	p.log.records = []*message.Message{p.ck, p.ack}
 	p.oneRound(t, p.Run)
 	p.log.records = append(p.log.records, p.ck)

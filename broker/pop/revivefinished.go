@@ -8,6 +8,9 @@ package pop
 const (
 	rememberFinishedMs = 10 * 60_000
 	maxFinished        = maxInterim
+	// slaveClockLeadMs is how far the slave's clock, which has set the pop time, may be ahead. Later pops are this
+	// Broker's own, and would only take memory.
+	slaveClockLeadMs = 60_000
 )
 
 // checkpointKey is equal for the copies of a checkpoint. A postponed redelivery has the same ID, but other attempts.
@@ -28,12 +31,12 @@ func (c *Checkpoint) key() checkpointKey {
 }
 
 func (f *finishedSet) add(c *Checkpoint) {
-	if f.keys != nil && c.PopTimeMs < f.startMs && len(f.keys) < maxFinished {
+	if f.keys != nil && c.PopTimeMs < f.startMs+slaveClockLeadMs && len(f.keys) < maxFinished {
 		f.keys[c.key()] = true
 	}
 }
 
-func (f *finishedSet) has(c *Checkpoint) bool { return c.PopTimeMs < f.startMs && f.keys[c.key()] }
+func (f *finishedSet) has(c *Checkpoint) bool { return f.keys[c.key()] }
 
 func (f *finishedSet) expire(nowMs int64) {
 	if nowMs-f.startMs > rememberFinishedMs {
