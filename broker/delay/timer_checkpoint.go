@@ -65,12 +65,20 @@ func (t *Timer) CheckPoint() ([]byte, error) {
 // stopping timer completes early. As the next master, Java would never read the messages that it adds to that slot.
 // Before the first save it names the time at which a new timer starts: from 0, Java would first read every slot since
 // 1970, and deliver nothing for twenty minutes.
+//
+// A returning Java master requests it too, and adopts it unless its own version is higher. It would then skip the roll
+// slots of the messages in config/timerunrolled, so a slave that has that file reports the lowest version.
 func (t *Timer) PastCheckPoint() ([]byte, error) {
 	c, saved, err := readCheckpoint(t.fs, t.checkpointFile())
 	if !saved {
 		c.readMs = t.floor(max(t.nowMs()-maxOverdueMs, 0))
 	}
 	c.readMs, c.coveredEnd = min(c.readMs, t.nowMs()), 0
+	if limits := t.limits(); limits.Follows || limits.Acting {
+		if _, err := t.fs.Stat(t.unrolled.name); !errors.Is(err, fs.ErrNotExist) {
+			c.version[0] = -1
+		}
+	}
 	return c.encode(), err
 }
 

@@ -288,3 +288,20 @@ func TestAMessageOutlivesItsTruncatedCopy(t *testing.T) {
 	f.run(101, f.a, TimerLimits{}, nil)
 	f.requireDelivered(map[string]int{"rolled": 1})
 }
+
+// Java's state version is never negative, and it compares that number first.
+func TestAJavaMasterDoesNotAdoptACheckpointThatHasPassedUnrolledMessages(t *testing.T) {
+	f := newFailback(t)
+	f.send("kept", 100)
+	f.a.log = rocketdForwardingLog{forwardingLog{f.log}}
+	stateVersion := func() int64 {
+		f.a.limits = func() TimerLimits { return TimerLimits{Acting: true} }
+		point, err := f.a.PastCheckPoint()
+		require.NoError(t, err)
+		return DeliveredOf(point).version[0]
+	}
+	f.run(10, f.a, TimerLimits{Acting: true}, nil)
+	require.Zero(t, stateVersion())
+	f.run(99, f.a, TimerLimits{Acting: true}, nil)
+	require.Negative(t, stateVersion())
+}
