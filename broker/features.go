@@ -19,6 +19,14 @@ import (
 	"rocketd/store"
 )
 
+const (
+	delaysFile     = "delayOffset.json"
+	timerCheckFile = "timercheck"
+)
+
+// progressFiles has the Progress.File of each feature. The loss of the timer's checkpoint only causes duplicates.
+var progressFiles = []replication.ProgressFile{{Name: delaysFile}, {Name: timerCheckFile, Dispensable: true}}
+
 // openFeatures creates the features that need the open store, and hands all features to replication.
 func (b *Broker) openFeatures(cfg *Config) error {
 	levels, err := cfg.DelayLevels()
@@ -61,7 +69,7 @@ func (b *Broker) delayFeature() replication.Feature {
 		Name:    "delay",
 		Service: replication.Service{Master: b.levels.Run, Acting: b.levels.Run, StopEarly: true},
 		Progress: &replication.Progress{
-			File:    replication.DelaysFile,
+			File:    delaysFile,
 			Request: func() *protocol.Command { return protocol.NewRequest[protocol.Empty](protocol.GetAllDelayOffset, nil) },
 			Follow:  b.delays.Follow, Merge: b.delays.Advance, Resume: b.levels.Open, Commit: b.levels.CommitOffsets,
 		},
@@ -85,7 +93,7 @@ func timerFeature(timer *delay.Timer, master *atomic.Pointer[delay.Delivered]) r
 		Cancels: func(a store.Arrival) bool { return a.TagsCode == recallTagsCode && a.Topic == message.TimerTopic },
 		Service: replication.Service{Master: timer.Run, Acting: timer.Run, Following: timer.Run, StopEarly: true},
 		Progress: &replication.Progress{
-			File: replication.TimerCheckFile, Request: timerCheckPointRequest, Optional: true,
+			File: timerCheckFile, Request: timerCheckPointRequest, Optional: true,
 			Follow: func(checkpoint []byte) error {
 				master.Store(new(delay.DeliveredOf(checkpoint)))
 				timer.Arrive()

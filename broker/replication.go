@@ -89,7 +89,7 @@ func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *li
 	return replication.New(cfg.replicationConfig(), replication.Deps{
 		Metadata: replication.Metadata{
 			Topics: b.topics, Mappings: b.static, Groups: b.groups, Modes: b.modes, Accounts: b.auth.Accounts, Offsets: b.offsets,
-			Manifest: replication.NewManifest(b.tableFile("tableManifest.json")),
+			Manifest: replication.NewManifest(b.tableFile("tableManifest.json"), progressFiles...),
 		},
 		Hooks: replication.Hooks{
 			Serving: b.lifecycle.opened.Load, IsSystemTopic: b.isSystemTopic,

@@ -66,7 +66,7 @@ func (b *Broker) newTables(cfg *Config, bloom filter.Bloom) {
 	b.filters = meta.NewFilters(file("consumerFilter.json"), filterKit(bloom))
 	b.clients = b.newClients()
 	b.positions = b.newPositions(file("broadcastClients.json"), file("rewinds.json"))
-	b.delays = meta.NewDelays(file(replication.DelaysFile))
+	b.delays = meta.NewDelays(file(delaysFile))
 	b.modes = meta.NewRequestModes(file(replication.ModesFile))
 	b.auth = b.newAuth(cfg, access.NewAccounts(file(replication.AccountsFile)))
 }

@@ -54,7 +54,7 @@ type Service struct {
 // Progress is how far a feature has processed the commit log. A slave applies the master's progress only when it has
 // fsynced the commit log that the progress refers to (progress.go). File, Request, Follow and Merge are required.
 type Progress struct {
-	File string // in the config directory; a master that has lost it restores it from a slave
+	File string // one of the Manifest's progress files; a master that has lost it restores it from a slave
 	// Request returns the request that fetches a snapshot from another Broker.
 	Request func() *protocol.Command
 	// Optional says that the other Broker rejects Request if it has the feature switched off.

@@ -21,17 +21,19 @@ import (
 
 // The names of the metadata files in the config directory that slaves replicate.
 const (
-	TopicsFile     = "topics.json"
-	MappingsFile   = "topicQueueMapping.json"
-	GroupsFile     = "subscriptionGroup.json"
-	OffsetsFile    = "consumerOffset.json"
-	DelaysFile     = "delayOffset.json"
-	ModesFile      = "messageRequestMode.json"
-	AccountsFile   = "accounts.json"
-	TimerCheckFile = "timercheck"
+	TopicsFile   = "topics.json"
+	MappingsFile = "topicQueueMapping.json"
+	GroupsFile   = "subscriptionGroup.json"
+	OffsetsFile  = "consumerOffset.json"
+	ModesFile    = "messageRequestMode.json"
+	AccountsFile = "accounts.json"
 )
 
-var replicatedFiles = []string{TopicsFile, MappingsFile, GroupsFile, OffsetsFile, DelaysFile, ModesFile, AccountsFile, TimerCheckFile}
+// ProgressFile is the file in the config directory that has a feature's Progress.
+type ProgressFile struct {
+	Name        string
+	Dispensable bool // a replica that has lost it may still be elected
+}
 
 type manifestContent struct {
 	Lost    []string `json:"lost"`
@@ -41,14 +43,15 @@ type manifestContent struct {
 // Manifest records which metadata files this store has written and which it has lost (tableManifest.json).
 type Manifest struct {
 	*table.Kept
+	progress []ProgressFile
 
 	mu      sync.Mutex
 	content manifestContent // the file's content; its slices are replaced, never modified in place
 }
 
-// NewManifest returns an empty manifest that is saved in f.
-func NewManifest(f *table.File) *Manifest {
-	m := new(Manifest)
+// NewManifest returns an empty manifest that is saved in f. It is needed before the features are created.
+func NewManifest(f *table.File, progress ...ProgressFile) *Manifest {
+	m := &Manifest{progress: progress}
 	f.Dispensable = true
 	m.Kept = table.Keep(f, m.read, m.print)
 	return m
@@ -105,32 +108,37 @@ func (m *Manifest) exists(name string) bool {
 	})
 }
 
-func selectFiles(keep func(name string) bool) []string {
-	return slices.DeleteFunc(slices.Clone(replicatedFiles), func(name string) bool { return !keep(name) })
+func (m *Manifest) selectFiles(keep func(name string) bool) []string {
+	names := []string{TopicsFile, MappingsFile, GroupsFile, OffsetsFile, ModesFile, AccountsFile}
+	for _, f := range m.progress {
+		names = append(names, f.Name)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !keep(name) })
 }
 
 // missing returns the metadata files that this store once had and has lost. A store with messages must have topic and
 // group files, so their loss is detected even without the manifest. If topics.json is gone, any absent file counts.
 func (m *Manifest) missing(hasMessages bool) []string {
 	written, noTopics := m.get().Written, !m.exists(TopicsFile)
-	return selectFiles(func(name string) bool {
+	return m.selectFiles(func(name string) bool {
 		return (slices.Contains(written, name) || hasMessages && (noTopics || name == GroupsFile)) && !m.exists(name)
 	})
 }
 
-// hasLostTables reports whether a metadata file is missing. It ignores the timer checkpoint, whose loss only causes
-// duplicates.
+// hasLostTables reports whether a metadata file is missing that is not dispensable.
 func (m *Manifest) hasLostTables(hasMessages bool) bool {
 	_ = m.Load() // the Broker reports the error when it loads its metadata
-	return slices.ContainsFunc(m.missing(hasMessages), func(name string) bool { return name != TimerCheckFile })
+	return slices.ContainsFunc(m.missing(hasMessages), func(name string) bool {
+		return !slices.Contains(m.progress, ProgressFile{Name: name, Dispensable: true})
+	})
 }
 
 // forgetMissing removes missing files from the manifest, so that the next start does not report the same loss.
-func (m *Manifest) forgetMissing() { m.set(&m.content.Written, selectFiles(m.exists)) }
+func (m *Manifest) forgetMissing() { m.set(&m.content.Written, m.selectFiles(m.exists)) }
 
 // Update adds newly written metadata files to the manifest, and saves it if it has changed.
 func (m *Manifest) Update() error {
 	written := m.get().Written
-	m.set(&m.content.Written, selectFiles(func(name string) bool { return slices.Contains(written, name) || m.exists(name) }))
+	m.set(&m.content.Written, m.selectFiles(func(name string) bool { return slices.Contains(written, name) || m.exists(name) }))
 	return m.Save()
 }

@@ -33,7 +33,7 @@ const (
 func (m *Manager) RestoreMetadata(ctx context.Context) error {
 	missing, earlier := m.Manifest.missing(m.maxOffset() > 0), m.Manifest.Lost()
 	m.Manifest.forgetMissing()
-	lost := selectFiles(func(name string) bool { return slices.Contains(missing, name) || slices.Contains(earlier, name) })
+	lost := m.Manifest.selectFiles(func(name string) bool { return slices.Contains(missing, name) || slices.Contains(earlier, name) })
 	if m.MayFollowMaster() || len(lost) == 0 {
 		m.Manifest.setLost(nil)
 		return nil
@@ -139,10 +139,8 @@ func (n *node) mergeFile(ctx context.Context, addr, name string) error {
 		return n.restoreAccounts(ctx, addr)
 	case OffsetsFile:
 		return n.mergeOffsets(ctx, addr)
-	case DelaysFile, TimerCheckFile:
-		return n.mergeProgress(ctx, addr, name)
 	}
-	return nil
+	return n.mergeProgress(ctx, addr, name)
 }
 
 // mergeTopics merges a slave's topics into this master's. The slave's configuration wins, because a send may have
