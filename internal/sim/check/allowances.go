@@ -91,7 +91,24 @@ func losesOnlyCopy(h *history.History, f history.Fault) bool {
 	case h.SyncFlush:
 		return false
 	}
-	return !replicated || slices.ContainsFunc(h.Faults, func(other history.Fault) bool {
-		return (other.Broker == f.Broker && other.Slave || other.Effect == history.Network) && overlaps(other, f.Start-aftermath, f.End+aftermath)
-	})
+	return !replicated || slaveUnavailable(h, f)
+}
+
+// slaveWait is how long a master retries to reach its slave after a power loss.
+const slaveWait = 30 * time.Second
+
+// slaveUnavailable reports whether the slave has lost power too, or faults have outlasted the master's wait for it.
+func slaveUnavailable(h *history.History, f history.Fault) bool {
+	unreachable, reachableAt := false, f.End+aftermath
+	for _, other := range h.Faults { // in the order of their starts
+		if other.Broker != f.Broker && other.Effect != history.Network || !overlaps(other, f.Start-aftermath, reachableAt) {
+			continue
+		}
+		if other.Slave && losesPower(h, other) {
+			return true
+		}
+		unreachable = unreachable || other.Slave || other.Effect == history.Network
+		reachableAt = max(reachableAt, other.End+aftermath)
+	}
+	return unreachable && reachableAt > f.End+slaveWait
 }

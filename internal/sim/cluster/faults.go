@@ -13,7 +13,10 @@ import (
 	"rocketd/internal/sim/plan"
 )
 
-const eventTimeout = 20 * time.Second
+const (
+	eventTimeout    = 20 * time.Second
+	responseTimeout = 5 * time.Second
+)
 
 // injectors return when their fault has healed.
 var injectors = map[plan.Kind]func(*fault){
@@ -28,6 +31,7 @@ var injectors = map[plan.Kind]func(*fault){
 
 	plan.Elect: (*fault).elect, plan.ReplaceDisk: (*fault).replaceDisk, plan.RestoreDisk: (*fault).restoreDisk, plan.Promote: (*fault).promote,
 	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleDays, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,
+	plan.MinorityDown: (*fault).minorityDown,
 }
 
 // fault is a fault in progress.
@@ -79,6 +83,22 @@ func (c *cluster) inject(planned plan.Fault) {
 	if injectors[planned.Kind](f); !f.skipped {
 		c.result.Faults[string(planned.Kind)]++
 	}
+}
+
+// aimAtResponse waits, in half of the calls, until a client gets a successful response, and reports whether it has waited.
+// A crash at that moment shows whether the server has responded too early.
+func (f *fault) aimAtResponse(timeout time.Duration) bool {
+	if f.oneIn(2) {
+		return false
+	}
+	succeeded := f.history.NextSuccess(f.rand.IntN(1 << 20))
+	f.unlocked(func() {
+		select {
+		case <-succeeded:
+		case <-time.After(timeout):
+		}
+	})
+	return true
 }
 
 // delay returns a random time up to one of the limits.

@@ -6,6 +6,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"fmt"
 	"strings"
 	"syscall"
 	"time"
@@ -35,13 +36,14 @@ func touches(op vfs.Op, prefix string) bool {
 	return op.Kind == "syncfs" || strings.HasPrefix(op.Name, prefix)
 }
 
-// stallFsync blocks the fsyncs of some files for d.
+// stallFsync blocks or slows the fsyncs of some files for d. Slow fsyncs stretch every gap between two steps of a save.
 func (f *fault) stallFsync(d time.Duration) (heal func()) {
 	prefix, until := f.someFiles(), time.Now().Add(d)
-	end := f.host.record(history.DiskFault, "fsync hangs for "+prefix+"*")
+	each := min(d, plan.Pick(f.rand, d, d, 50*time.Millisecond, 400*time.Millisecond))
+	end := f.host.record(history.DiskFault, fmt.Sprintf("fsync takes %v for %s*", each, prefix))
 	remove := f.host.addDiskFault(func(op vfs.Op) error {
-		if op.Syncs() && touches(op, prefix) {
-			f.sleep(time.Until(until))
+		if (op.Syncs() || op.Kind == opSynced) && touches(op, prefix) {
+			f.sleep(min(each, time.Until(until)))
 		}
 		return nil
 	})
@@ -53,9 +55,17 @@ func (f *fault) slowDisk() { f.healLater(f.stallFsync(f.duration)) }
 func (f *fault) stallCrash() {
 	stall := f.delay(1900, 1900, 6000, 12000)
 	heal := f.stallFsync(stall + time.Millisecond)
-	f.sleep(stall)
+	f.sleep(stall / 2)
+	if !f.aimAtResponse(stall / 2) {
+		f.sleep(stall / 2)
+	}
 	heal()
-	f.powerLoss()
+	if f.oneIn(4) { // no replica can then make up for a missing fsync
+		f.crashTogether(append(f.group.slaves(), f.group.master), history.PowerLoss)
+	} else {
+		f.host.crash(history.PowerLoss, "")
+		f.host.downFor(f.duration)
+	}
 }
 
 func (f *fault) crashAtWrite() {

@@ -78,12 +78,15 @@ func (f *fault) stallReplication() (heal func()) {
 func (f *fault) stallPort() { f.healLater(f.stallReplication()) }
 
 // lagCrash crashes the master, whichever replica lags.
-func (f *fault) lagCrash() {
+func (f *fault) lagCrash() { f.crashAheadOfSlaves().downFor(f.duration) }
+
+// crashAheadOfSlaves returns the master that it has crashed. The longer stalls remove slaves from the SyncStateSet.
+func (f *fault) crashAheadOfSlaves() *host {
 	heal, master := f.stallReplication(), f.group.master
-	f.sleep(f.delay(1900, 1900, 5000))
+	f.sleep(f.delay(1900, 1900, 5000, 12000))
 	master.crash(plan.Pick(f.rand, history.PowerLoss, f.anyCrash()), "")
 	heal()
-	master.downFor(f.duration)
+	return master
 }
 
 func (f *fault) reset() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rocketd/internal/sim/history"
+	"rocketd/internal/sim/plan"
 	"rocketd/vfs"
 )
 
@@ -56,9 +57,40 @@ func (f *fault) swapRoles(slave *host) {
 }
 
 func (f *fault) promote() {
-	f.takeDown(f.group.master)
+	f.takeDownMaster()
 	f.sleep(f.delay(3000))
 	f.swapRoles(f.anySlave())
+}
+
+func (f *fault) takeDownMaster() *host {
+	if f.oneIn(2) {
+		return f.crashAheadOfSlaves()
+	}
+	f.aimAtResponse(responseTimeout)
+	master := f.group.master
+	f.takeDown(master)
+	return master
+}
+
+// minorityDown requires the group to recover twice while one of three Brokers or controllers stays down.
+func (f *fault) minorityDown() {
+	down := f.anySlave()
+	switch {
+	case len(f.controllers) > 2 && (f.plan.Replicas < 3 || f.oneIn(2)):
+		down = plan.Pick(f.rand, f.controllers...)
+		f.takeDown(down)
+	case f.host == f.group.master:
+		down = f.takeDownMaster()
+	default:
+		f.takeDown(down)
+	}
+	down.holds++
+	f.unlocked(f.clients.Probe)
+	f.sleep(f.delay(3000))
+	f.crashTogether(plan.Pick(f.rand, []*host{f.group.master}, f.group.replicas, slices.Concat(f.controllers, f.group.replicas)), f.anyCrash())
+	f.unlocked(f.clients.Probe)
+	down.holds--
+	down.downFor(f.delay(3000))
 }
 
 func (f *fault) takeDown(h *host) {

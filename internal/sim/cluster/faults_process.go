@@ -12,11 +12,13 @@ import (
 )
 
 func (f *fault) kill() {
+	f.aimAtResponse(responseTimeout)
 	f.host.crash(history.Kill, "")
 	f.host.downFor(f.duration)
 }
 
 func (f *fault) powerLoss() {
+	f.aimAtResponse(responseTimeout)
 	f.host.crash(history.PowerLoss, "")
 	f.host.downFor(f.duration)
 }
@@ -28,7 +30,11 @@ func (f *fault) restart() {
 
 func (f *fault) crashAll() {
 	hosts := plan.Pick(f.rand, f.group.replicas, f.group.replicas, f.hosts, append(slices.Clone(f.nameServers), f.group.master))
-	effect := f.anyCrash()
+	f.aimAtResponse(responseTimeout)
+	f.crashTogether(hosts, f.anyCrash())
+}
+
+func (f *fault) crashTogether(hosts []*host, effect history.Effect) {
 	for _, h := range hosts {
 		h.crash(effect, "with other hosts")
 	}

@@ -45,8 +45,9 @@ type History struct {
 	Subscriptions []Subscription
 	Notes         []Note
 
-	mu    sync.Mutex
-	start time.Time
+	mu      sync.Mutex
+	start   time.Time
+	watches []watch
 }
 
 // Note is an event that timelines show and the checker ignores, such as an election.

@@ -139,6 +139,7 @@ func (h *History) Update(index int, op Op) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.Ops[index] = &op
+	h.notifyWatch(&op)
 }
 
 // Counts returns the number of successful operations of each kind.

@@ -52,16 +52,17 @@ const (
 
 // The exclusive kinds.
 const (
-	ReplaceDisk Kind = "replace-disk"
-	RestoreDisk Kind = "restore-disk" // from an older copy
-	Promote     Kind = "promote"      // an operator swaps a master and its slave
-	Backlog     Kind = "backlog"      // a replica is down for long, and becomes master as soon as it can
-	Idle        Kind = "idle"         // days pass without sends, and retention deletes the commit log
-	IdleRebuild Kind = "idle-rebuild" // Idle; then a replica gets a new disk and is master for a while
-	LoseHost    Kind = "lose-host"    // a Broker never returns; only as the last fault
+	ReplaceDisk  Kind = "replace-disk"
+	RestoreDisk  Kind = "restore-disk"  // from an older copy
+	Promote      Kind = "promote"       // an operator swaps a master and its slave
+	Backlog      Kind = "backlog"       // a replica is down for long, and becomes master as soon as it can
+	Idle         Kind = "idle"          // days pass without sends, and retention deletes the commit log
+	IdleRebuild  Kind = "idle-rebuild"  // Idle; then a replica gets a new disk and is master for a while
+	MinorityDown Kind = "minority-down" // one of three Brokers or controllers stays down while others crash and recover
+	LoseHost     Kind = "lose-host"     // a Broker never returns; only as the last fault
 )
 
-var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, LoseHost}
+var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, LoseHost}
 
 // Kinds are all kinds.
 var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, LagCrash, Pause, Isolate, OneWay,
@@ -79,6 +80,8 @@ func (k Kind) appliesTo(p Plan) bool {
 		return p.Mode.FailsOver()
 	case Promote:
 		return p.Mode != history.Single && !p.Mode.FailsOver()
+	case MinorityDown:
+		return p.Mode.FailsOver() && max(p.Replicas, p.Controllers) > 2
 	case LoseHost:
 		return p.Mode.FailsOver() && p.Replicas > 2
 	case ClockStep:

@@ -122,8 +122,8 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	light := workloadNames(p.Mode, false)
 	heavy := slices.DeleteFunc(workloadNames(p.Mode, true), func(name string) bool { return slices.Contains(light, name) })
-	p.Workloads = subset(r, light, 1+r.IntN(4))
-	if r.IntN(8) == 0 {
+	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 4, 5, 8))
+	if r.IntN(16) == 0 {
 		p.Workloads = append(p.Workloads, subset(r, heavy, 1)...)
 	}
 	slices.Sort(p.Workloads)
@@ -143,6 +143,9 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 	}
 	if len(o.Kinds) == 0 { // every plan restarts servers, because most bugs show only in recovery
 		kinds = append(subset(r, kinds, 1+r.IntN(7)), Pick(r, Kill, Stop, PowerLoss, CrashAtWrite))
+		if compound := Pick(r, StallCrash, LagCrash, LagCrash, CrashAll, Promote); compound.appliesTo(*p) {
+			kinds = append(kinds, compound)
+		}
 	}
 	var last []Fault
 	for exclusive := 0; len(kinds) > 0 && len(p.Faults)+len(last) < o.Faults; {

@@ -33,6 +33,7 @@ type client struct {
 	*load
 	*random
 	name     string
+	timeout  time.Duration   // of a request
 	ctx      context.Context // ends when the process crashes
 	cancel   context.CancelFunc
 	remoting *remoting.Client
@@ -42,7 +43,7 @@ type client struct {
 }
 
 func (l *load) newClient(role string) *client {
-	c := &client{load: l, name: l.topic + "-" + role, route: &sync.Map{}}
+	c := &client{load: l, name: l.topic + "-" + role, timeout: requestTimeout, route: &sync.Map{}}
 	c.random = &random{source: l.env.Rand(fmt.Sprint("client/", c.name, "/", l.intN(1<<30)))}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	mux := remoting.NewMux(zerolog.Nop())
@@ -128,7 +129,7 @@ func (c *client) poll(addr string, req *protocol.Command, parked time.Duration) 
 	if addr == "" || !c.alive() {
 		return failure(notSent, "no route")
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout+parked)
+	ctx, cancel := context.WithTimeout(c.ctx, c.timeout+parked)
 	defer cancel()
 	peer, err := c.remoting.Peer(ctx, addr)
 	if err != nil {

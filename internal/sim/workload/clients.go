@@ -143,6 +143,9 @@ func (c *Clients) Drain() {
 	c.settledAt = c.env.History.Now()
 }
 
+// Probe records how long the replica groups take to accept a message.
+func (c *Clients) Probe() { c.probe() }
+
 // probe waits until every replica group accepts a message.
 func (c *Clients) probe() bool {
 	return !slices.ContainsFunc(c.env.Brokers, func(broker string) bool {

@@ -8,13 +8,20 @@ import "time"
 
 func dedup(l *load) {
 	l.watch(1, "+duplicate.window.seconds=600")
-	l.produce(200*time.Millisecond, func(c *client) {
-		m := c.newMessage()
-		if c.send(m).Code != noResponse {
-			return
-		}
-		// A Broker deduplicates a retry only if it knows that the first connection has closed.
-		for tries := 0; tries < 10 && c.sleep(c.upTo(8*time.Second)) && c.send(m).Code == notSent; tries++ {
-		}
+	l.spawn("producer", func(c *client) {
+		impatient := l.newClient("impatient") // it retries while the first attempt still waits for a disk or a slave
+		impatient.ctx, impatient.route, impatient.timeout = c.ctx, c.route, time.Second
+		c.produce(200*time.Millisecond, func(c *client) { sendWithRetry(pick(c.random, c, impatient)) })
 	})
+}
+
+func sendWithRetry(c *client) {
+	m := c.newMessage()
+	if c.send(m).Code != noResponse {
+		return
+	}
+	// A Broker deduplicates a retry only if it knows that the first connection has closed.
+	const closing = 50 * time.Millisecond
+	for tries := 0; tries < 10 && c.sleep(closing+c.upTo(closing, 8*time.Second)) && c.send(m).Code == notSent; tries++ {
+	}
 }

@@ -97,7 +97,8 @@ func (l *load) produce(mean time.Duration, step func(*client)) {
 }
 
 func (c *client) produce(mean time.Duration, step func(*client)) {
-	for c.sleep(c.upTo(2 * mean)) {
+	// A third of the steps overlap with the previous one, so that fsyncs and replication cover several messages.
+	for c.sleep(c.upTo(10*time.Millisecond, 3*mean, 3*mean)) {
 		go c.step(step)
 	}
 }
