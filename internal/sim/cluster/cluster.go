@@ -121,8 +121,9 @@ func (c *cluster) startClients() (err error) {
 		env.Brokers = append(env.Brokers, g.name)
 	}
 	for _, h := range c.proxies {
-		env.Proxy = h.addr()
+		env.Proxy, env.Relay = h.addr(), h.addrAt(relayPort)
 	}
+	env.LocalProxies = c.localProxies()
 	c.unlocked(func() { c.clients, err = workload.Start(env, c.plan.Workloads) })
 	return err
 }

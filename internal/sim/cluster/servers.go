@@ -18,7 +18,6 @@ import (
 	"rocketd/internal/sim/history"
 	"rocketd/link"
 	"rocketd/namesrv"
-	"rocketd/proxy"
 	"rocketd/remoting"
 )
 
@@ -39,7 +38,7 @@ func (c *cluster) serveBroker(p *process) error {
 	if err != nil {
 		return err
 	}
-	var server interface{ Run(context.Context) error }
+	var server brokerServer
 	if c.plan.Mode.FailsOver() {
 		server, err = broker.NewMember(cfg, deps, func(cfg election.Config) broker.Vote { return vote.New(cfg) })
 	} else {
@@ -47,6 +46,9 @@ func (c *cluster) serveBroker(p *process) error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.plan.HasLocalProxies() {
+		return p.runWithProxy(server)
 	}
 	return server.Run(p.ctx)
 }
@@ -92,20 +94,4 @@ func (c *cluster) serveController(p *process) error {
 		return err
 	}
 	return server.Run(p.ctx)
-}
-
-func (c *cluster) serveProxy(p *process) error {
-	cfg := proxy.DefaultConfig()
-	cfg.EnableTopicMessageTypeCheck, cfg.RemotingListenPort = false, 0
-	brokers := proxy.NewCluster(func() []string { return addrs(c.nameServers) }, nil, p.log)
-	brokers.Dial = p.net.Dial
-	server, err := proxy.New(cfg, proxy.Deps{Brokers: brokers, Clock: clock, Log: p.log})
-	if err != nil {
-		return err
-	}
-	l, err := p.net.Listen("tcp", p.host.addr())
-	if err != nil {
-		return err
-	}
-	return server.Run(p.ctx, l)
 }

@@ -21,6 +21,7 @@ const (
 	clusterName = "DefaultCluster"
 	storeDir    = "/store"
 
+	relayPort      = 8080
 	proxyPort      = 8081
 	nameServerPort = 9876
 	controllerPort = 9878

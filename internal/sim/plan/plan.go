@@ -80,6 +80,11 @@ func (p Plan) HasProxy() bool {
 	return slices.ContainsFunc(p.SelectedWorkloads(), func(w workload.Workload) bool { return w.Proxy })
 }
 
+// HasLocalProxies reports whether a workload needs a Proxy in each Broker's process.
+func (p Plan) HasLocalProxies() bool {
+	return slices.ContainsFunc(p.SelectedWorkloads(), func(w workload.Workload) bool { return w.Local })
+}
+
 func (p Plan) validate() error {
 	switch {
 	case !slices.Contains(Modes, p.Mode):

@@ -27,39 +27,47 @@ const grpcInvisible = 20 * time.Second
 
 type grpcClient struct {
 	*client
+	addr     string
 	api      v2.MessagingServiceClient
 	resource *v2.Resource // the topic and the group
 }
 
-func grpcClients(l *load) {
+func grpcClients(l *load, endpoints ...Endpoint) {
 	l.useTopic(2, "+message.type=NORMAL")
 	l.subscribe(history.Subscription{Pop: true})
 	l.spawn("producer", func(c *client) {
-		g := dialProxy(c)
-		c.produce(500*time.Millisecond, func(*client) { g.publish() })
+		var proxies []*grpcClient
+		for _, e := range endpoints {
+			proxies = append(proxies, dialProxy(c, e.Addr))
+		}
+		c.produce(500*time.Millisecond, func(*client) { pick(c.random, proxies...).publish() })
 	})
 	l.spawn("consumer", func(c *client) {
-		g := dialProxy(c)
-		go c.repeat(errorBackoff, g.keepSettings)
-		for _, broker := range l.env.Brokers {
-			go c.repeat(300*time.Millisecond, func() { g.receive(broker) })
+		for _, e := range endpoints {
+			g := dialProxy(c, e.Addr)
+			go c.repeat(errorBackoff, g.keepSettings)
+			for _, broker := range e.Brokers {
+				go c.repeat(300*time.Millisecond, func() { g.receive(broker) })
+			}
 		}
 	})
 }
 
-func dialProxy(c *client) *grpcClient {
+func dialProxy(c *client, addr string) *grpcClient {
 	dial, reconnect := c.env.Dial(c.name), backoff.DefaultConfig
 	reconnect.MaxDelay = 5 * time.Second
-	conn, err := grpc.NewClient("passthrough:///"+c.env.Proxy, grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: requestTimeout}),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
 	must(err)
 	context.AfterFunc(c.ctx, func() { _ = conn.Close() })
-	return &grpcClient{c, v2.NewMessagingServiceClient(conn), &v2.Resource{Name: c.topic}}
+	return &grpcClient{c, addr, v2.NewMessagingServiceClient(conn), &v2.Resource{Name: c.topic}}
 }
 
+// within returns the context of a call. A crash ends the call by closing the connection, because a context cancels more
+// than eight children in an order that does not replay.
 func (g *grpcClient) within(timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(metadata.AppendToOutgoingContext(g.ctx, "x-mq-client-id", g.name, "x-mq-language", "JAVA", "x-mq-client-version", "5.0.7"), timeout)
+	return context.WithTimeout(metadata.AppendToOutgoingContext(context.Background(), "x-mq-client-id", g.name, "x-mq-language", "JAVA", "x-mq-client-version", "5.0.7"), timeout)
 }
 
 // grpcResponse treats every error as an unknown outcome, because the Proxy may have reached a Broker.
@@ -99,7 +107,7 @@ func (g *grpcClient) receive(broker string) {
 	const suspend = 5 * time.Second
 	ctx, cancel := g.within(requestTimeout + suspend)
 	defer cancel()
-	request := response{addr: g.env.Proxy, start: g.env.History.Now()}
+	request := response{addr: g.addr, start: g.env.History.Now()}
 	stream, err := g.api.ReceiveMessage(ctx, &v2.ReceiveMessageRequest{Group: g.resource, BatchSize: 16,
 		InvisibleDuration: durationpb.New(grpcInvisible), LongPollingTimeout: durationpb.New(suspend),
 		MessageQueue:     &v2.MessageQueue{Topic: g.resource, Id: -1, Broker: &v2.Broker{Name: broker}},

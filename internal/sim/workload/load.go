@@ -22,6 +22,7 @@ const manyRetries = 1000
 type load struct {
 	*Clients
 	*random
+	env       Env // a copy, in which the workload may name other servers
 	topic     string
 	queues    []history.Queue // which Drain reads back
 	readBack  func(*client)   // reads other state back, if not nil
@@ -31,7 +32,7 @@ type load struct {
 }
 
 func (c *Clients) newLoad(name string) *load {
-	return &load{Clients: c, topic: name, random: &random{source: c.env.Rand("workload/" + name)}}
+	return &load{Clients: c, env: c.env, topic: name, random: &random{source: c.env.Rand("workload/" + name)}}
 }
 
 // setUp sends an admin request to every master.

@@ -47,7 +47,7 @@ func (c *client) sendRequest(m *outgoing) *protocol.Command {
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: c.topic, Topic: m.Queue.Topic, QueueID: m.Queue.ID,
 		SysFlag: m.sysFlag, BornTimestampMs: c.env.Now().UnixMilli(), Properties: m.properties})
 	req.Body = m.body
-	return req
+	return addressed(m.Queue, req)
 }
 
 func (c *client) send(m *outgoing) response {

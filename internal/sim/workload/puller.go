@@ -110,7 +110,7 @@ func (p *puller) request(q history.Queue, offset int64, suspend time.Duration) *
 	if suspend > 0 {
 		h.SysFlag |= protocol.PullFlagSuspend
 	}
-	return protocol.NewRequest(protocol.PullMessage, h)
+	return addressed(q, protocol.NewRequest(protocol.PullMessage, h))
 }
 
 func (cur *cursor) op(c *client, kind history.Kind) history.Op {
@@ -181,8 +181,8 @@ func offsetIn(q history.Queue, m *message.Message) int64 {
 
 // loadOffset continues at the group's offset, or else at the first one.
 func (cur *cursor) loadOffset(c *client) response {
-	r := c.call(c.readable(cur.queue.Broker), protocol.NewRequest(protocol.QueryConsumerOffset,
-		&protocol.QueryConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID}))
+	r := c.call(c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.QueryConsumerOffset,
+		&protocol.QueryConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID})))
 	if r.ok() || r.Code == protocol.QueryNotFound {
 		cur.offset = r.number("offset")
 		c.observe(cur.op(c, history.Seek), r)
@@ -195,8 +195,8 @@ func (cur *cursor) loadOffset(c *client) response {
 func (cur *cursor) commit(c *client) {
 	if !cur.own && cur.offset != unknownOffset {
 		cur.committedAt = time.Now()
-		c.do(cur.op(c, history.CommitOffset), c.readable(cur.queue.Broker), protocol.NewRequest(protocol.UpdateConsumerOffset,
-			&protocol.UpdateConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID, CommitOffset: cur.offset}))
+		c.do(cur.op(c, history.CommitOffset), c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.UpdateConsumerOffset,
+			&protocol.UpdateConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID, CommitOffset: cur.offset})))
 	}
 }
 

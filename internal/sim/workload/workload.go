@@ -23,8 +23,11 @@ type Env struct {
 	NameServers []string
 	Controllers []string // in controller mode
 	Proxy       string   // the gRPC address, if a workload needs it
+	Relay       string   // the remoting address of that Proxy
 	Cluster     string   // brokerClusterName
 	Brokers     []string // the brokerName of each replica group
+	// LocalProxies are the Proxies in the Brokers' processes, if a workload needs them.
+	LocalProxies []Endpoint
 	// Dial returns the dialer of the named client.
 	Dial func(client string) DialFunc
 	// Rand returns a new random stream that depends only on the seed and the name.
@@ -38,6 +41,7 @@ type Workload struct {
 	Name  string
 	Keys  map[string]string // the Broker's configuration keys that it needs
 	Proxy bool              // it needs Env.Proxy
+	Local bool              // it needs Env.LocalProxies
 	Heavy bool              // it sends thousands of messages
 
 	start func(*load)
@@ -73,7 +77,9 @@ var workloads = []Workload{
 	{Name: "recreate", start: recreate},
 	{Name: "recreate-pending", start: recreatePending},
 	{Name: "admin", start: admin},
-	{Name: "grpc", start: grpcClients, Proxy: true},
+	{Name: "grpc", start: grpcCluster, Proxy: true},
+	{Name: "grpc-local", start: grpcLocal, Local: true},
+	{Name: "proxy-remoting", start: proxyRemoting, Proxy: true},
 }
 
 // For returns the workloads that a mode supports.

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -53,6 +54,13 @@ type Local struct {
 // NewLocal returns a Local for b. cfg is used to reach the NameServers and the other Brokers.
 func NewLocal(b Broker, cfg Config) *Local {
 	return &Local{broker: b, remote: NewCluster(cfg), drained: newLoadingCache[bool](wall)}
+}
+
+// SetDial replaces the dialer for the NameServers and the other Brokers. The simulator calls it before the first request.
+func (l *Local) SetDial(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+	l.remote.shared.Close()
+	l.remote.cfg.Dial = dial
+	l.remote.shared = l.remote.NewClient(nil)
 }
 
 // Close closes the connections to other servers.
