@@ -19,47 +19,7 @@ import (
 	"rocketd/vfs"
 )
 
-// These tests check that client state survives a failover.
-
-// A delayed message that was sent to the old master is delivered by the new one.
-func TestDelayedMessagesOutliveTheirMaster(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		g := newMemberGroup(t)
-		first := g.members[0]
-		require.NoError(t, g.sendWith(first, "<delayed>", "DELAY\x012\x02")) // 5 s
-		first.stop()
-		second := g.master("<two>")
-		require.Equal(t, 1, bytes.Count(second.commitLog(t), []byte("<delayed>")))
-		testkit.Eventually(t, func() bool { return bytes.Count(second.commitLog(t), []byte("<delayed>")) == 2 }, "it is delivered")
-		g.start(first)
-		testkit.Eventually(t, func() bool { return bytes.Equal(first.commitLog(t), second.commitLog(t)) }, "the old master follows")
-	})
-}
-
-func TestOffsetsOutliveTheirMaster(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		g := newMemberGroup(t)
-		first := g.members[0]
-		create := protocol.NewRequest[protocol.Empty](protocol.UpdateAndCreateSubscriptionGroup, nil)
-		create.Body = []byte(`{"groupName":"g"}`)
-		_, err := g.call(first, create)
-		require.NoError(t, err)
-		_, err = g.call(first, protocol.NewRequest(protocol.UpdateConsumerOffset, &protocol.UpdateConsumerOffsetHeader{ConsumerGroup: "g", Topic: "T", CommitOffset: 1}))
-		require.NoError(t, err)
-		committed := func(m *liveMember) int64 {
-			resp, err := g.call(m, protocol.NewRequest(protocol.QueryConsumerOffset, &protocol.QueryConsumerOffsetHeader{ConsumerGroup: "g", Topic: "T"}))
-			if err != nil {
-				return -1
-			}
-			return number(t, resp, "offset")
-		}
-		for _, m := range g.members[1:] {
-			testkit.Eventually(t, func() bool { return committed(m) == 1 }, "the slaves replicate the offset")
-		}
-		first.stop()
-		require.Equal(t, int64(1), committed(g.master("<two>")))
-	})
-}
+// These tests check what the simulator (internal/sim) does not see of a failover, such as responses and server logs.
 
 // pop pops the available messages for the consumer group "g".
 func (g *memberGroup) pop(m *liveMember, invisible time.Duration) (bodies []string, receipts []protocol.PopReceipt) {
@@ -70,26 +30,6 @@ func (g *memberGroup) pop(m *liveMember, invisible time.Duration) (bodies []stri
 		return nil, nil
 	}
 	return popped(g.t, resp)
-}
-
-// A consumer group pops at a partitioned master. The new master redelivers the unacknowledged messages.
-func TestPopsOutliveTheirMaster(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		g := newMemberGroup(t)
-		first := g.members[0]
-		g.partition(first)
-		bodies, _ := g.pop(first, time.Hour)
-		require.Equal(t, []string{"<one>"}, bodies)
-		first.stop()
-		second := g.master("<two>")
-		var got []string
-		testkit.Eventually(t, func() bool {
-			bodies, _ := g.pop(second, time.Hour)
-			got = append(got, bodies...)
-			return len(got) >= 2
-		}, "the messages are delivered")
-		require.ElementsMatch(t, []string{"<one>", "<two>"}, got)
-	})
 }
 
 // Messages acknowledged at the old or the new master are not redelivered. The others are delivered once.

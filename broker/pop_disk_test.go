@@ -20,7 +20,7 @@ func TestRevivalWhileTheDiskFailsReads(t *testing.T) {
 	m.ordered = nil
 	m.send("T")
 	m.pop(m.groups[0], "T", -1, 32, 3*time.Second)
-	m.restart("stop") // so that the consume queue is read from its file
+	m.restart() // so that the consume queue is read from its file
 	var failed atomic.Bool
 	m.disk.SetFault(func(op vfs.Op) error {
 		if op.Kind == "read" && strings.HasPrefix(op.Name, "/store/consumequeue/T/") {

@@ -32,21 +32,19 @@ type orderedKey struct {
 
 type orderedQueue struct {
 	messages []*orderedMessage
-	attempt  string    // the attempt id of the last pop
-	popMs    int64     // the time of the last pop
-	unsure   time.Time // after a crash the queue may or may not be blocked until then
+	attempt  string // the attempt id of the last pop
+	popMs    int64  // the time of the last pop
 	history  []string
 }
 
 type orderedMessage struct {
-	body         string
-	offset       int64
-	visible      time.Time
-	last         bool  // delivered by the last pop
-	times        int32 // deliveries so far, not counting retried requests
-	done         bool
-	mayDuplicate bool // may be redelivered with an unknown count because of a crash
-	held, as     *protocol.PopReceipt
+	body     string
+	offset   int64
+	visible  time.Time
+	last     bool  // delivered by the last pop
+	times    int32 // deliveries so far, not counting retried requests
+	done     bool
+	held, as *protocol.PopReceipt
 }
 
 func newOrderedGroup(name, tag string) *orderedGroup {
@@ -117,7 +115,7 @@ func (m *popModel) popInOrder(g *orderedGroup, topic string, queueID int32, most
 		delete(batches, key)
 		if len(batch) > 0 {
 			q.got(m, g, batch, attempt, now, now.Add(invisible))
-		} else if got < most && len(q.unacked()) > 0 && now.After(q.unsure) {
+		} else if got < most && len(q.unacked()) > 0 {
 			require.True(m.t, q.blocked(now, attempt), "%s misses %s of %v\n%s", g.name, q.unacked()[0].body, key, strings.Join(q.history, "\n"))
 		}
 	}
@@ -131,9 +129,7 @@ func (q *orderedQueue) got(m *popModel, g *orderedGroup, batch []orderedMessage,
 	m.t.Helper()
 	q.record(now, "%s gets %d from %s on as %q until %d", g.name, len(batch), batch[0].body, attempt, until.UnixMilli())
 	history := strings.Join(q.history, "\n")
-	if now.After(q.unsure) {
-		require.False(m.t, q.blocked(now, attempt), "it must wait\n%s", history)
-	}
+	require.False(m.t, q.blocked(now, attempt), "it must wait\n%s", history)
 	rest := batch
 	for _, one := range q.messages {
 		if len(rest) == 0 || rest[0].body != one.body {
@@ -148,15 +144,13 @@ func (q *orderedQueue) got(m *popModel, g *orderedGroup, batch []orderedMessage,
 		if one.last && q.isRetry(attempt) && times > 0 {
 			times--
 		}
-		if !one.mayDuplicate {
-			require.False(m.t, one.done && len(rest) == len(batch), "%s was already acknowledged\n%s", one.body, history)
-			require.Equal(m.t, times, rest[0].times, "deliveries of %s before\n%s", one.body, history)
-		}
+		require.False(m.t, one.done && len(rest) == len(batch), "%s was already acknowledged\n%s", one.body, history)
+		require.Equal(m.t, times, rest[0].times, "deliveries of %s before\n%s", one.body, history)
 		*one = orderedMessage{body: one.body, offset: rest[0].offset, visible: until, last: true, times: rest[0].times + 1, held: rest[0].held, as: rest[0].held}
 		rest = rest[1:]
 	}
 	require.Empty(m.t, rest, "out of order, or not for it\n%s", history)
-	q.attempt, q.popMs, q.unsure = attempt, batch[0].held.PopTimeMs, time.Time{}
+	q.attempt, q.popMs = attempt, batch[0].held.PopTimeMs
 }
 
 // stepInOrder performs one random operation of an ordered consumer.
@@ -245,17 +239,6 @@ func (m *popModel) recreateOrderedGroup(g *orderedGroup) {
 		q.attempt, q.popMs = "", 0
 		for i, one := range q.messages {
 			q.messages[i] = &orderedMessage{body: one.body}
-		}
-	}
-}
-
-// crashed relaxes the model after a crash, when the metadata may be older than the commit log.
-func (g *orderedGroup) crashed(now time.Time) {
-	for _, q := range g.queues {
-		q.record(now, "a crash")
-		q.unsure = now.Add(maxInvisible)
-		for _, one := range q.messages {
-			one.mayDuplicate, one.held, one.as = true, nil, nil
 		}
 	}
 }

@@ -74,15 +74,14 @@ type popGroup struct {
 
 // popMessage is the expected state of a message for one group.
 type popMessage struct {
-	body, topic  string
-	from         time.Time // when it becomes visible
-	tries        int32     // the expected reconsumeTimes of the next delivery
-	lastTries    int32     // the reconsumeTimes of the last delivery
-	done         bool      // acknowledged in time
-	late         bool      // acknowledged, but possibly too late
-	mayDuplicate bool      // may be redelivered because of a crash
-	held         *protocol.PopReceipt
-	history      []string
+	body, topic string
+	from        time.Time // when it becomes visible
+	tries       int32     // the expected reconsumeTimes of the next delivery
+	lastTries   int32     // the reconsumeTimes of the last delivery
+	done        bool      // acknowledged in time
+	late        bool      // acknowledged, but possibly too late
+	held        *protocol.PopReceipt
+	history     []string
 }
 
 func (p *popMessage) record(now time.Time, format string, more ...any) {
@@ -219,11 +218,9 @@ func (m *popModel) got(g *popGroup, topic string, record *message.Message, recei
 	}
 	require.NotNil(m.t, one, "%s, which is not for it", what)
 	require.Equal(m.t, topic, one.topic, what)
-	if !one.mayDuplicate {
-		require.False(m.t, one.done, "%s, which it has acknowledged", what)
-		require.False(m.t, now.Before(one.from), "%s before %s", what, one.from)
-		require.Equal(m.t, one.tries, record.ReconsumeTimes, what)
-	}
+	require.False(m.t, one.done, "%s, which it has acknowledged", what)
+	require.False(m.t, now.Before(one.from), "%s before %s", what, one.from)
+	require.Equal(m.t, one.tries, record.ReconsumeTimes, what)
 	one.from, one.lastTries, one.tries, one.late, one.held = until, record.ReconsumeTimes, record.ReconsumeTimes+1, false, receipt
 }
 
@@ -352,29 +349,18 @@ func (m *popModel) remake(group string) {
 	m.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"`+group+`"}`)
 }
 
-// restart stops the Broker and starts a new one on the disk state after a clean stop, a kill or a power loss.
-func (m *popModel) restart(how string) {
+// restart stops the Broker and starts a new one on its disk.
+func (m *popModel) restart() {
 	m.t.Helper()
-	disk := m.disk
-	switch how {
-	case "kill":
-		disk = m.disk.Clone()
-	case "power":
-		disk = m.disk.CrashClone(m.rng)
-	}
 	require.NoError(m.t, m.b.stop())
-	m.disk = disk
-	for _, g := range m.ordered {
-		if how != "stop" {
-			g.crashed(m.clock.Now())
-		}
-	}
-	for _, g := range m.groups {
-		for _, one := range g.messages {
-			one.mayDuplicate = one.mayDuplicate || how != "stop"
-		}
-	}
 	m.start()
+}
+
+// kill restarts the Broker on a copy of its disk from before the shutdown.
+func (m *popModel) kill() {
+	m.t.Helper()
+	m.disk = m.disk.Clone()
+	m.restart()
 }
 
 // step performs one random client or admin operation.
@@ -457,22 +443,20 @@ func TestPopDeliveryModel(t *testing.T) {
 	}
 }
 
-// A clean stop is invisible to POP consumers. After a crash they may get duplicates, but lose no acknowledged send.
-func TestPopsSurviveRestartsAndCrashes(t *testing.T) {
+// A clean stop is invisible to POP consumers. The simulator (internal/sim) covers crashes.
+func TestPopsSurviveRestarts(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{"stop", "kill", "power"} {
-		for seed := int64(1); seed <= max(1, *popSeeds/4); seed += int64(testkit.Sparse(3)) {
-			t.Run(fmt.Sprint(how, " seed=", seed), func(t *testing.T) {
-				m := newPopModel(t, seed, func(c *Config) { c.FlushDiskType = store.SyncFlush })
-				for range 5 {
-					for range 40 {
-						m.step()
-					}
-					m.restart(how)
+	for seed := int64(1); seed <= max(1, *popSeeds/4); seed += int64(testkit.Sparse(3)) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			m := newPopModel(t, seed, func(c *Config) { c.FlushDiskType = store.SyncFlush })
+			for range 5 {
+				for range 40 {
+					m.step()
 				}
-				m.drain()
-			})
-		}
+				m.restart()
+			}
+			m.drain()
+		})
 	}
 }
 
@@ -497,7 +481,7 @@ func TestRevivalInANewStore(t *testing.T) {
 	for id := range m.b.cfg.Load().ReviveQueueNum {
 		m.b.offsets.Commit(message.ReviveGroup, m.b.pops.ReviveTopic, id, 7)
 	}
-	m.restart("stop")
+	m.restart()
 	require.NoError(t, m.b.stop())
 	for _, dir := range []string{"commitlog", "consumequeue", "index", "checkpoint", "abort"} {
 		require.NoError(t, vfs.RemoveAll(m.disk, "/store/"+dir))

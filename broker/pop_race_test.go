@@ -23,7 +23,7 @@ import (
 func TestAMessageNewerThanItsPop(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ before, after func(*popModel) }{
-		"restarted broker": {func(*popModel) {}, func(m *popModel) { m.restart("stop") }},
+		"restarted broker": {func(*popModel) {}, func(m *popModel) { m.restart() }},
 		"recreated topic":  {func(m *popModel) { m.recreateTopic("T") }, func(*popModel) {}},
 	} {
 		t.Run(name, func(t *testing.T) {

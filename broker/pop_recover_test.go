@@ -25,7 +25,7 @@ func newUnsavedPop(t *testing.T) *popModel {
 func TestCrashesRepeatNeitherPopsNorRedeliveries(t *testing.T) {
 	m := newUnsavedPop(t)
 	for retries := 1; retries <= 3; retries++ {
-		m.restart("kill")
+		m.kill()
 		require.Empty(t, m.call(protocol.PopMessage, popFields("T", ""), "").Body, "the message is invisible")
 		for range 16 {
 			m.pass(time.Second)
@@ -50,7 +50,7 @@ func TestRecoveredPopsSkipNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := newUnsavedPop(t)
 			rewind(m)
-			m.restart("kill")
+			m.kill()
 			m.mustCall(protocol.PopMessage, popFields("T", ""), "")
 		})
 	}
