@@ -73,7 +73,7 @@ linters:
       - {linters: [testifylint], path: '^(broker/(admin_config_trust_test|replication_chunks_test|send_test|sendprops_test|trimprops_test))\.go'}
       - {linters: [testifylint], path: '^(broker/stats/stats_test|broker/txn/check_test|cmd/mqtools/bench/(bench_test|grpc_test))\.go'}
       - {linters: [testifylint], path: '^(conformance/console/(changes_test|pages_test)|conformance/grpc/dedup_test)\.go'}
-      - {linters: [testifylint], path: '^(conformance/ha/kill_test|conformance/image/compose_test)\.go'}
+      - {linters: [testifylint], path: '^conformance/image/compose_test\.go'}
       - {linters: [testifylint], path: '^(conformance/javaclient/(admin_offset_test|send_test|transaction_test))\.go'}
       - {linters: [testifylint], path: '^(conformance/metrics/alerts_test|conformance/newcomer/user|conformance/route/scripts_test)\.go'}
       - {linters: [testifylint], path: '^(conformance/security/input_linux_test)\.go'}

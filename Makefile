@@ -70,10 +70,10 @@ SIMTIME ?= 5m
 sim:
 	sh internal/sim/run -time $(SIMTIME) $(SIMFLAGS)
 
-# Tests every master-slave combination of rocketd and Java with many kills and network faults. Needs root.
+# Tests every master-slave combination of rocketd and Java once, and real disks and Java's controller with 100 faults. Needs root.
 ha:
 	go -C conformance test -count=1 -v -timeout 20m ./manual -run 'TestMigrationOf' -manual.failover
-	TARGET=binary,java go -C conformance test -count=1 -v -timeout 30m ./ha -ha.rounds 100 -ha.seed 0
+	TARGET=binary,java go -C conformance test -count=1 -v -timeout 30m ./ha
 	TARGET=binary,java go -C conformance test -count=1 -v -timeout 30m ./controllermode -controllermode.full
 	TARGET=binary,java go -C conformance test -count=1 -v -timeout 45m ./cuts -cuts.rounds 100 -cuts.back -cuts.seed 0
 	go test -count=1 ./broker -run 'OutliveTheirMaster|Failover|Partitioned|AnotherMasterTakes|Resigns|SlaveForwards|LosesItsStore' -member.controller

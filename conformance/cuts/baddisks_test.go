@@ -145,7 +145,7 @@ func TestAGroupWithBadDisks(t *testing.T) {
 		w.properties[i] = string(message.AppendProperty(nil, "filling", strings.Repeat("x", 4000)))
 	}
 	var kinds []int
-	w.testFaults(members, 3000, func(rng *rand.Rand, brokers []string) fault {
+	w.testFaults(members, *rounds, 3000, func(rng *rand.Rand, brokers []string) fault {
 		w.awaitHealthyGroup(brokers)
 		victim := w.orMaster(rng, brokers[rng.IntN(len(brokers))], brokers)
 		bad := victim.diskFaults(rng)

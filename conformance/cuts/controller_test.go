@@ -16,7 +16,7 @@ import (
 // the controllers' default heartbeat timeout of 10 s and their scan interval.
 func controllerMode(java bool, controllers ...string) mode {
 	return mode{
-		servers: controllers, quorumKey: "minInSyncReplicas", longFault: 16_000, fault: (*testbed).chooseControllerFault,
+		servers: controllers, quorumKey: "minInSyncReplicas", longFault: 16_000, java: java,
 		setUp: func(w *testbed, _ []string) func(int) map[string]string {
 			addrs := w.startControllers(java, controllers)
 			return func(int) map[string]string {

@@ -136,7 +136,7 @@ func (w *testbed) choosePower(rng *rand.Rand, brokers []string) fault {
 // No acknowledged message is lost when some or all Brokers of a replica group lose power at once.
 func TestAGroupLosesPower(t *testing.T) {
 	w := newElected(t, true, members...)
-	w.testFaults(members, 2000, w.choosePower)
+	w.testFaults(members, *rounds, 2000, w.choosePower)
 }
 
 // With SYNC_FLUSH, a Broker delivers every acknowledged message after a power loss, including delayed and scheduled

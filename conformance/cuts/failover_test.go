@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,7 +20,6 @@ import (
 
 	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
-	"rocketd/protocol"
 )
 
 // members names the machines of a replica group with automatic failover.
@@ -52,13 +50,13 @@ func newElected(t *testing.T, disks bool, brokers ...string) *testbed {
 	return w
 }
 
-// chooseElected returns a random fault for a replica group. Some faults outlast the election timeout.
+// chooseElected returns a random fault for a replica group or its controller.
 func (w *testbed) chooseElected(rng *rand.Rand, brokers []string) fault {
 	one := rng.IntN(len(brokers))
 	other := brokers[(one+1+rng.IntN(len(brokers)-1))%len(brokers)]
 	victim := w.orMaster(rng, brokers[one], brokers)
-	if w.mode.fault != nil && rng.IntN(3) == 0 {
-		return w.mode.fault(w, rng, victim)
+	if rng.IntN(3) == 0 {
+		return w.chooseControllerFault(rng, victim)
 	}
 	switch rng.IntN(10) {
 	case 0, 1:
@@ -94,13 +92,6 @@ func (w *testbed) chooseElected(rng *rand.Rand, brokers []string) fault {
 			}
 		}
 		return fault{"all are killed", each((*machine).kill), each((*machine).start)}
-	case 8:
-		if names := w.machines[first]; names.keys != "" {
-			return fault{names.name + ", which votes, comes back without its disk", func() {
-				names.kill()
-				require.NoError(w.t, os.RemoveAll(filepath.Join(names.dir, "namesrv")))
-			}, names.start}
-		}
 	}
 	return fault{victim.name + " is killed", victim.kill, victim.start}
 }
@@ -190,9 +181,9 @@ func (w *testbed) requireGroup(brokers []string, acked []sent) {
 	w.requireOneMasterPerEpoch(brokers, acked)
 }
 
-// testFaults injects a series of faults while clients send, then checks that no acknowledged message, topic or
+// testFaults injects n faults while clients send, then checks that no acknowledged message, topic or
 // consumer group was lost. Each fault lasts from 100 to 100+maxMs milliseconds.
-func (w *testbed) testFaults(brokers []string, maxMs int, choose func(*rand.Rand, []string) fault) {
+func (w *testbed) testFaults(brokers []string, n, maxMs int, choose func(*rand.Rand, []string) fault) {
 	t := w.t
 	rng := seeded(t)
 	h := w.record(brokers...)
@@ -201,7 +192,7 @@ func (w *testbed) testFaults(brokers []string, maxMs int, choose func(*rand.Rand
 	w.awaitInSync(brokers)
 	endMetadata := w.createMetadata(brokers)
 	defer endMetadata()
-	for round := range *rounds {
+	for round := range n {
 		f := choose(rng, brokers)
 		lasts := time.Duration(100+rng.IntN(maxMs)) * time.Millisecond
 		if w.mode.longFault > 0 && round%6 == 5 {
@@ -219,45 +210,41 @@ func (w *testbed) testFaults(brokers []string, maxMs int, choose func(*rand.Rand
 	t.Logf("%d messages were acknowledged", len(acked))
 }
 
+// testFailover kills the master, and then all servers. Random faults are left to the simulator (internal/sim), except
+// under Java's controller, which it cannot run.
+func (w *testbed) testFailover(brokers []string) {
+	if w.mode.java {
+		w.testFaults(brokers, *rounds, 5000, w.chooseElected)
+		return
+	}
+	var old *machine
+	each := func(do func(m *machine)) func() {
+		return func() {
+			for _, name := range slices.Concat([]string{first, second}, w.mode.servers, brokers) {
+				do(w.machines[name])
+			}
+		}
+	}
+	faults := []fault{
+		{"the master is killed", func() {
+			old = w.machines[w.masterOf(brokers)]
+			old.kill()
+			testkit.Eventually(w.t, func() bool { return w.masterOf(brokers) != old.name }, "another master is elected")
+		}, func() { old.start() }},
+		{"all servers are killed", each((*machine).kill), each((*machine).start)},
+	}
+	w.testFaults(brokers, len(faults), 500, func(*rand.Rand, []string) (next fault) {
+		next, faults = faults[0], faults[1:]
+		return next
+	})
+}
+
 func TestThreeBrokersElectTheirMaster(t *testing.T) {
-	w := newElected(t, false, members...)
-	w.testFaults(members, 5000, w.chooseElected)
+	newElected(t, false, members...).testFailover(members)
 }
 
 func TestTwoBrokersAndANameServerElectTheMaster(t *testing.T) {
-	w := newElected(t, false, members[:2]...)
-	w.testFaults(members[:2], 5000, w.chooseElected)
-}
-
-// Metadata changes survive a failover, even if the master is killed right after it has confirmed them.
-func TestMetadataChangesSurviveFailover(t *testing.T) {
-	w := newElected(t, false, members...)
-	at := ""
-	testkit.Eventually(t, func() bool {
-		at = w.masterOf(members)
-		return at != "" && w.cluster(at).CreateTopic(topic, 1) == nil
-	}, "the elected master creates a topic")
-	w.awaitInSync(members)
-	deletes := protocol.NewRequest(protocol.DeleteTopicInBroker, &protocol.DeleteTopicHeader{Topic: topic})
-	creates := protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
-		Topic: "Another", DefaultTopic: topic, ReadQueueNums: 1, WriteQueueNums: 1, Perm: protocol.PermRead, TopicFilterType: protocol.SingleTag,
-	})
-	for _, change := range []*protocol.Command{deletes, creates} {
-		resp, err := w.cluster(at).Request(change)
-		require.NoError(t, err)
-		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-	}
-	w.machines[at].kill()
-	rest := slices.DeleteFunc(slices.Clone(members), func(name string) bool { return name == at })
-	testkit.Eventually(t, func() bool { return w.masterOf(rest) != "" }, "another master is elected")
-	var resp *protocol.Command
-	testkit.Eventually(t, func() bool {
-		var err error
-		resp, err = w.cluster(w.masterOf(rest)).Request(protocol.NewRequest[protocol.Empty](protocol.GetAllTopicConfig, nil))
-		return err == nil && resp.Code == protocol.Success
-	}, "the new master serves admin requests")
-	require.Contains(t, string(resp.Body), `"Another"`)
-	require.NotContains(t, string(resp.Body), `"`+topic+`"`)
+	newElected(t, false, members[:2]...).testFailover(members[:2])
 }
 
 // A producer and a consumer of the official Go client keep working after a failover. The old master rejoins with

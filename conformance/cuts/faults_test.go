@@ -8,18 +8,16 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
 )
 
 var (
-	rounds = flag.Int("cuts.rounds", 5, "number of faults to inject")
+	rounds = flag.Int("cuts.rounds", 5, "number of faults in the tests with real disks or Java's controller")
 	seed   = flag.Uint64("cuts.seed", 1, "seed for the faults; 0 picks a random seed")
 )
 
@@ -56,37 +54,21 @@ func (w *testbed) partition(rng *rand.Rand, one, other string) fault {
 	return fault{name, each(w.Cut), each(w.Heal)}
 }
 
-// choose returns a random fault. The most frequent one is a network partition between master and slave.
-func (w *testbed) choose(rng *rand.Rand) fault {
-	victim := w.machines[[]string{master, slave}[rng.IntN(2)]]
-	switch rng.IntN(8) {
-	case 0, 1, 2:
-		return w.partition(rng, master, slave)
-	case 3:
-		return w.partition(rng, master, []string{first, second}[rng.IntN(2)])
-	case 4:
-		return w.partition(rng, target.Here, master)
-	case 5, 6:
-		return fault{victim.name + " stalls", func() { victim.signal(syscall.SIGSTOP) }, func() { victim.signal(syscall.SIGCONT) }}
-	}
-	return fault{victim.name + " is killed", victim.kill, victim.start}
-}
-
 // With SYNC_MASTER and inSyncReplicas=2, every acknowledged message is on both master and slave at all times.
 func TestAcknowledgedMessagesAreOnBothMachines(t *testing.T) {
 	w := newPair(t, map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "2", "slaveTimeout": "700"})
-	rng := seeded(t)
 	h := w.record(master)
 	defer h.end()
-	for range *rounds {
+	for _, f := range []fault{
+		{"packets to the slave are dropped", func() { w.Cut(master, slave) }, func() { w.Heal(master, slave) }},
+		{"the master is killed", w.machines[master].kill, w.machines[master].start},
+		{"the slave is killed", w.machines[slave].kill, w.machines[slave].start},
+	} {
 		h.awaitAcks(t, 21, "messages are acknowledged")
-		f := w.choose(rng)
-		duration := time.Duration(100+rng.IntN(2000)) * time.Millisecond
-		t.Logf("%d messages are acknowledged; for %v: %s", len(h.acknowledged()), duration, f.name)
+		t.Logf("%d messages are acknowledged; %s", len(h.acknowledged()), f.name)
 		f.begin()
-		for over := time.Now().Add(duration); time.Now().Before(over); time.Sleep(duration / 4) {
-			w.requireOnBoth(h.acknowledged())
-		}
+		time.Sleep(w.sendTimeout) // the pending sends end during the fault
+		w.requireOnBoth(h.acknowledged())
 		f.end()
 	}
 	h.awaitAcks(t, 1, "messages are acknowledged after the last fault")

@@ -5,7 +5,6 @@ package cuts
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,8 +24,8 @@ type mode struct {
 	quorumKey string
 	// brokersVote is true if the Brokers are Raft voters.
 	brokersVote bool
-	// fault returns a fault that involves the mode's servers. It may be nil.
-	fault func(w *testbed, rng *rand.Rand, victim *machine) fault
+	// java is true if the controller is Apache RocketMQ's.
+	java bool
 	// longFault, if not 0, is the duration in milliseconds of every sixth fault, which must outlast the mode's timeouts.
 	longFault int
 }
