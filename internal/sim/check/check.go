@@ -64,6 +64,7 @@ func History(h *history.History) []Violation {
 	}
 	if recovered {
 		c.checkResets()
+		c.checkReplication()
 	}
 	c.checkOffsets()
 	c.checkOrder()

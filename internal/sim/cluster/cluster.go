@@ -48,6 +48,7 @@ type cluster struct {
 
 	hosts, nameServers, controllers, proxies []*host
 	groups                                   []*group
+	remote                                   []*host // the remote NameServer, its Broker and the routes
 
 	// mu guards the state of the cluster and its hosts. A script holds it except in sleep and unlocked. Nothing may
 	// block while holding it: a killed process among its waiters would block the others forever.
@@ -124,6 +125,9 @@ func (c *cluster) startClients() (err error) {
 		env.Proxy, env.Relay = h.addr(), h.addrAt(relayPort)
 	}
 	env.LocalProxies = c.localProxies()
+	if c.remote != nil {
+		env.RemoteNameServer = c.remote[0].addr()
+	}
 	c.unlocked(func() { c.clients, err = workload.Start(env, c.plan.Workloads) })
 	return err
 }

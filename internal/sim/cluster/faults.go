@@ -67,7 +67,7 @@ func (c *cluster) inject(planned plan.Fault) {
 		c.sleep(f.delay(0, 20, 300, 3000))
 	}
 	candidates := map[plan.Target][]*host{plan.Slave: f.group.slaves(), plan.NameServer: c.nameServers,
-		plan.Controller: c.controllers, plan.Proxy: c.proxies, plan.Source: {source}}[planned.Target]
+		plan.Controller: c.controllers, plan.Proxy: c.proxies, plan.Remote: c.remote, plan.Source: {source}}[planned.Target]
 	if len(candidates) > 0 {
 		f.host = plan.Pick(f.rand, candidates...)
 	}

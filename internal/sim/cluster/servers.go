@@ -24,17 +24,20 @@ import (
 // clock is virtual, and shows the wall time of the calling process (package sched).
 var clock = clockwork.NewRealClock()
 
-func (c *cluster) serveBroker(p *process) error {
-	c.mu.Lock()
+func (c *cluster) serveBroker(p *process) error { return c.serveBrokerAs(p, p.host) }
+
+// serveBrokerAs runs a Broker with the configuration of the given replica.
+func (c *cluster) serveBrokerAs(p *process, replica *host) error {
 	h := p.host
-	cfg, err := c.brokerConfig(h)
+	h.c.mu.Lock()
+	cfg, err := c.brokerConfig(replica)
 	deps := broker.Deps{
 		FS: p.fs, Clock: clock, Log: p.log, Listen: p.net.Listen, Dial: p.net.Dial,
 		Host: broker.Host{Name: h.name, IP: h.ip.String(), PID: 1 + h.rand.IntN(30000), MemoryBytes: 8 << 30,
 			BootID: fmt.Sprintf("%x-0000-0000-0000-%012d", h.ip.As4(), h.boots)},
 		LookupHost: func(_ context.Context, name string) ([]string, error) { return []string{name}, nil },
 	}
-	c.mu.Unlock()
+	h.c.mu.Unlock()
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,9 @@ func (c *cluster) addHosts() {
 	if c.plan.HasProxy() {
 		c.proxies = add(1, "proxy", proxyPort, c.serveProxy)
 	}
+	if c.plan.HasRoutes() {
+		c.addRemote(add)
+	}
 }
 
 func addrs(hosts []*host) (list []string) {

@@ -18,11 +18,12 @@ const (
 	Commit         Kind = "commit"          // the producer's local transaction has committed
 	EndTransaction Kind = "end-transaction" // the producer reports its decision
 	Recall         Kind = "recall"
-	Deliver        Kind = "deliver"   // starts with the request that returned the message
-	Ack            Kind = "ack"       // the application has processed the message, whatever the outcome
-	SendBack       Kind = "send-back" // a pull consumer requests a retry
-	Extend         Kind = "extend"    // a POP consumer changes the invisible time
-	Stored         Kind = "stored"    // a Scan has found the message
+	Deliver        Kind = "deliver"    // starts with the request that returned the message
+	Ack            Kind = "ack"        // the application has processed the message, whatever the outcome
+	SendBack       Kind = "send-back"  // a pull consumer requests a retry
+	Extend         Kind = "extend"     // a POP consumer changes the invisible time
+	Stored         Kind = "stored"     // a Scan has found the message
+	Replicated     Kind = "replicated" // a Scan has found a route's copy, which was stored at Due
 )
 
 // Operations on Queue.
@@ -42,6 +43,9 @@ const (
 	Set Kind = "set"
 	Get Kind = "get"
 )
+
+// SwitchGroup moves the group Subject to the other cluster.
+const SwitchGroup Kind = "switch-group"
 
 // Outcome is what the client knows about the effect of an operation.
 type Outcome string
@@ -100,7 +104,7 @@ type Op struct {
 // HasOffset reports whether Offset is an offset in Queue.
 func (op *Op) HasOffset() bool {
 	switch op.Kind {
-	case Deliver, Ack, SendBack, Extend, Stored, CommitOffset, Seek, ResetOffset:
+	case Deliver, Ack, SendBack, Extend, Stored, Replicated, CommitOffset, Seek, ResetOffset:
 		return true
 	}
 	return op.Kind == Send && op.Class == Plain && op.Outcome == Succeeded
@@ -117,6 +121,8 @@ type Subscription struct {
 	Ordered bool // by queue and Op.Tag
 	Shared  bool // several pull consumers may overwrite each other's offsets
 	Prompt  bool // a consumer is always waiting for messages
+
+	CrossCluster bool // routes replicate the topic between two clusters
 }
 
 // Subscribe records a subscription.

@@ -100,10 +100,11 @@ const (
 	NameServer Target = "namesrv"
 	Controller Target = "controller"
 	Proxy      Target = "proxy"
+	Remote     Target = "remote" // a route process, or a server of the remote cluster
 	Source     Target = "source" // the host of the event in Fault.On
 )
 
-var targets = []Target{Master, Slave, NameServer, Controller, Proxy, Source}
+var targets = []Target{Master, Slave, NameServer, Controller, Proxy, Remote, Source}
 
 // Event is something that a server does.
 type Event string
@@ -138,6 +139,8 @@ func (f Fault) validate(p Plan) error {
 		return fmt.Errorf("the fault %q is unknown, or impossible in this cluster", f.Kind)
 	case !slices.Contains(targets, f.Target):
 		return fmt.Errorf("the target %q is not one of %v", f.Target, targets)
+	case f.Target == Remote && f.Kind.Exclusive():
+		return fmt.Errorf("the fault %q is impossible in the remote cluster", f.Kind)
 	case f.On != "" && !slices.Contains(triggers(p.Mode), f.On):
 		return fmt.Errorf("the event %q is not one of %v", f.On, triggers(p.Mode))
 	case f.Group < 0 || f.Group >= p.Groups:

@@ -186,6 +186,9 @@ func (p *Plan) newFault(r *rand.Rand, kind Kind) Fault {
 	if p.HasProxy() {
 		roles = append(roles, Proxy)
 	}
+	if p.HasRoutes() && !kind.Exclusive() {
+		roles = append(roles, Remote, Remote, Remote, Remote, Remote)
+	}
 	f.Target = Pick(r, roles...)
 	if (p.Mode == history.Controller || p.Mode == history.ActingMaster) && r.IntN(4) == 0 {
 		f.ForMs += 10000 // these modes detect a silent master only after 10 s

@@ -85,6 +85,11 @@ func (p Plan) HasLocalProxies() bool {
 	return slices.ContainsFunc(p.SelectedWorkloads(), func(w workload.Workload) bool { return w.Local })
 }
 
+// HasRoutes reports whether a workload needs a remote cluster and the routes to and from it.
+func (p Plan) HasRoutes() bool {
+	return slices.ContainsFunc(p.SelectedWorkloads(), func(w workload.Workload) bool { return w.Route })
+}
+
 func (p Plan) validate() error {
 	switch {
 	case !slices.Contains(Modes, p.Mode):

@@ -10,6 +10,7 @@ import (
 
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 )
 
 // Master returns the address of a replica group's master as the NameServers last reported it, or "".
@@ -75,6 +76,10 @@ func deleteGroupRequest(name string) *protocol.Command {
 
 // scan records all messages of a queue.
 func (c *client) scan(q history.Queue) {
+	c.scanWith(q, func(op history.Op, _ *message.Message, r response) { c.observe(op, r) })
+}
+
+func (c *client) scanWith(q history.Queue, found func(history.Op, *message.Message, response)) {
 	reader := &puller{group: "TOOLS_CONSUMER", own: true}
 	c.await(history.Op{Kind: history.Scan, Subject: q.String(), Queue: q}, func() response {
 		addr := c.master(q.Broker)
@@ -82,7 +87,7 @@ func (c *client) scan(q history.Queue) {
 		for offset := int64(0); r.ok() || r.Code == protocol.PullOffsetMoved || r.Code == protocol.PullRetryImmediately; {
 			r = c.call(addr, reader.request(q, offset, 0))
 			for _, m := range r.messages() {
-				c.observe(history.Op{Kind: history.Stored, Subject: subjectOf(m.Body), Queue: q, Offset: m.QueueOffset}, r)
+				found(history.Op{Kind: history.Stored, Subject: subjectOf(m.Body), Queue: q, Offset: m.QueueOffset}, m, r)
 			}
 			next := r.number("nextBeginOffset")
 			if r.Code == protocol.PullNotFound || r.Code == protocol.TopicNotExist {

@@ -28,6 +28,7 @@ type puller struct {
 	group     string
 	own       bool // the application stores the offsets
 	broadcast bool
+	acksOnly  bool // deliveries are not recorded, because their checks assume one cluster
 	tag, sql  string
 	// sendBack reports whether the application has failed and the Broker has taken the message back. It may be nil.
 	sendBack func(*client, history.Op, *message.Message) bool
@@ -164,7 +165,9 @@ func (cur *cursor) process(c *client, m *message.Message, r response) {
 	}
 	op := cur.op(c, history.Deliver)
 	op.Subject, op.Offset = subjectOf(m.Body), offsetIn(cur.queue, m)
-	c.observe(op, r)
+	if !cur.acksOnly {
+		c.observe(op, r)
+	}
 	if (cur.sendBack == nil || !cur.sendBack(c, op, m)) && c.alive() {
 		op.Kind = history.Ack
 		c.record(op)

@@ -28,6 +28,8 @@ type Env struct {
 	Brokers     []string // the brokerName of each replica group
 	// LocalProxies are the Proxies in the Brokers' processes, if a workload needs them.
 	LocalProxies []Endpoint
+	// RemoteNameServer belongs to a second cluster, if a workload needs one.
+	RemoteNameServer string
 	// Dial returns the dialer of the named client.
 	Dial func(client string) DialFunc
 	// Rand returns a new random stream that depends only on the seed and the name.
@@ -42,6 +44,7 @@ type Workload struct {
 	Keys  map[string]string // the Broker's configuration keys that it needs
 	Proxy bool              // it needs Env.Proxy
 	Local bool              // it needs Env.LocalProxies
+	Route bool              // it needs Env.RemoteNameServer, and a process for each of Routes
 	Heavy bool              // it sends thousands of messages
 
 	start func(*load)
@@ -80,6 +83,7 @@ var workloads = []Workload{
 	{Name: "grpc", start: grpcCluster, Proxy: true},
 	{Name: "grpc-local", start: grpcLocal, Local: true},
 	{Name: "proxy-remoting", start: proxyRemoting, Proxy: true},
+	{Name: routeWorkload, start: crossCluster, Route: true},
 }
 
 // For returns the workloads that a mode supports.
