@@ -31,7 +31,7 @@ func (t *Timer) hasUnrolledBefore(phyOffset int64) bool {
 		if u.phyOffset >= phyOffset {
 			continue
 		}
-		if m, _, err := t.awaitsRoll(u.phyOffset, deliveredMs, math.MaxInt64); m != nil || err != nil {
+		if m, _, err := t.awaitsRoll(u.phyOffset, deliveredMs, math.MaxInt64); m != nil && t.isIndexed(m) || err != nil {
 			return true
 		}
 	}

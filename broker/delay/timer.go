@@ -122,6 +122,7 @@ type Timer struct {
 	topics     topicStats
 	skipped    skipCounter
 	lateMs     atomic.Int64
+	openedEnd  atomic.Int64 // end of the commit log at Open
 	recalls    atomic.Int64 // recalls that are being stored
 	recallEnd  atomic.Int64 // the timer queue may have recalls or rolled copies below this offset
 	enqueuedTo atomic.Int64 // atomic copy of the next timer queue offset to enqueue, for other goroutines

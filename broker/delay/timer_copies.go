@@ -85,11 +85,12 @@ func (c *copySearch) take(m *message.Message) bool {
 	return ok && err == nil && c.takeFrom(realQueue{strings.Clone(topic), id}, m, key, key.dueMs)
 }
 
-// takeRolled is take for a rolled copy of m that the key index cannot find. It searches only the last tailSearchBytes.
-func (c *copySearch) takeRolled(m *message.Message) bool {
+// takeRolled is take for a rolled copy of m that the key index cannot find. Before the last tailSearchBytes, it searches
+// only what was stored since sinceMs.
+func (c *copySearch) takeRolled(m *message.Message, sinceMs int64) bool {
 	key, ok := copyKeyOf(m)
 	key.roll = rollKey(m, rollTimes(m)+1)
-	return ok && m.PhyOffset < c.logEnd && c.takeFrom(realQueue{topic: message.TimerTopic}, m, key, math.MaxInt64)
+	return ok && m.PhyOffset < c.logEnd && c.takeFrom(realQueue{topic: message.TimerTopic}, m, key, sinceMs)
 }
 
 func (c *copySearch) takeFrom(q realQueue, m *message.Message, key copyKey, sinceMs int64) bool {

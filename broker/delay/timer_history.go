@@ -56,6 +56,11 @@ func (t *Timer) history(m *message.Message) (history, error) {
 	return h, nil
 }
 
+func (t *Timer) isIndexed(m *message.Message) bool {
+	h, _ := t.history(m)
+	return h.indexed
+}
+
 var targetProperties = [...]string{message.PropRealTopic, message.PropRealQID, message.PropTimerDelUniqKey}
 
 // sameTarget reports whether two messages are for the same real queue and recall the same message, if any.
@@ -88,7 +93,7 @@ func (t *Timer) isObsolete(m *message.Message, mayBeRolled bool) bool {
 		return false
 	}
 	h, _ := t.history(m)
-	return h.recalled || inherited && (h.rolled || !h.indexed && t.copies.takeRolled(m))
+	return h.recalled || inherited && (h.rolled || !h.indexed && t.copies.takeRolled(m, math.MaxInt64))
 }
 
 // isPopRecord reports whether m is a POP checkpoint or ack.

@@ -62,6 +62,7 @@ func (t *Timer) Open() error {
 	t.enqueuedTo.Store(t.next)
 	t.setStartupBarrier()
 	t.inheritedEnd = t.log.Marks().Appended
+	t.openedEnd.Store(t.inheritedEnd)
 	t.copies = copySearch{log: t.log, logEnd: t.inheritedEnd, queues: map[realQueue]*queueCopies{}}
 	return nil
 }

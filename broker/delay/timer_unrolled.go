@@ -147,7 +147,7 @@ func (t *Timer) postponeRoll(m *message.Message) (postponed bool, err error) {
 	if log, ok := t.log.(interface{ MasterRolls() bool }); !ok || !log.MasterRolls() { // a Java master would skip its slot
 		return false, nil
 	}
-	if h, _ := t.history(m); !h.indexed { // rollUnrolled would skip it
+	if !t.isIndexed(m) { // rollUnrolled would skip it
 		return false, nil
 	}
 	l, listed := &t.unrolled, unrolledMessage{m.PhyOffset, dueMs}
@@ -191,7 +191,7 @@ func (t *Timer) rollUnrolled() error {
 			break
 		}
 		m, _, err := t.awaitsRoll(l.pending[0].phyOffset, 0, math.MaxInt64)
-		if m != nil && !t.isObsolete(m, true) && (!t.acting || !t.isCancelled(m)) {
+		if m != nil && !t.isObsolete(m, true) && !t.hasUnindexedCopy(m) && (!t.acting || !t.isCancelled(m)) {
 			err = t.roll(m, t.floor(m.StoreTimestampMs))
 		}
 		if err != nil && overdueMs >= 0 {
@@ -208,6 +208,11 @@ func (t *Timer) rollUnrolled() error {
 	return nil
 }
 
+// hasUnindexedCopy searches the timer queue for a rolled copy of m, if the key index cannot tell.
+func (t *Timer) hasUnindexedCopy(m *message.Message) bool {
+	return !t.isIndexed(m) && t.copies.takeRolled(m, 0)
+}
+
 // deliveredBeforeMs returns the time before which all messages are delivered, including the listed ones.
 func (t *Timer) deliveredBeforeMs() int64 {
 	if len(t.unrolled.pending) == 0 {
@@ -219,12 +224,15 @@ func (t *Timer) deliveredBeforeMs() int64 {
 // awaitsRoll returns the scheduled message at phyOffset and its due time, if it is due at deliveredMs or later and the
 // key index shows that it has no rolled copy below timer queue offset end. Otherwise m is nil. A slave trusts only the
 // copies that its master's checkpoint covers, because a failover may truncate the others.
+//
+// If the key index lacks the message, it counts as unrolled if it was stored before this timer started: only then can
+// the master have changed since the message got its slot.
 func (t *Timer) awaitsRoll(phyOffset, deliveredMs, end int64) (m *message.Message, dueMs int64, err error) {
 	m, key, ok, err := t.timerMessage(phyOffset)
 	if !ok || key.dueMs < deliveredMs {
 		return nil, 0, err
 	}
-	if h, err := t.history(m); !h.indexed || h.rolled && h.copyOffset < end {
+	if h, err := t.history(m); err != nil || !h.indexed && phyOffset >= t.openedEnd.Load() || h.rolled && h.copyOffset < end {
 		return nil, 0, err
 	}
 	return m, key.dueMs, nil
