@@ -10,9 +10,12 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
+	"rocketd/broker"
+	"rocketd/internal/settings"
 	"rocketd/internal/sim/plan"
 )
 
@@ -26,7 +29,6 @@ type options struct {
 	runs, workers, shrinkRuns, memoryMB  int
 	duration, cpuLimit, timeout          time.Duration
 	planFile, dir, subject, cpuProfile   string
-	only                                 []string
 	regressions                          bool
 	ci, twice, failFast, log, printPlans bool
 }
@@ -56,7 +58,6 @@ func parseOptions(args []string, out io.Writer) (o options, err error) {
 	flags.IntVar(&o.workers, "workers", runtime.GOMAXPROCS(0), "the number of parallel runs")
 	flags.BoolVar(&o.twice, "twice", false, "run each plan twice, and compare the hashes of the traffic")
 	flags.BoolVar(&o.failFast, "failfast", false, "stop at the first violation")
-	flags.Var(list(&o.only), "only", "report only this `list` of violations, each as kind or kind/workload")
 	flags.IntVar(&o.shrinkRuns, "shrink", 30, "runs to spend on shrinking the first failure of each kind; 0 for none")
 	flags.StringVar(&o.dir, "dir", "build/sim/failures", "where failing plans and timelines are saved")
 	flags.BoolVar(&o.log, "log", false, "print the servers' logs")
@@ -77,6 +78,9 @@ func parseOptions(args []string, out io.Writer) (o options, err error) {
 	o.pinned.Keys = map[string]string{}
 	for _, pair := range keys {
 		key, value, _ := strings.Cut(pair, "=")
+		if err := settings.Set(new(broker.DefaultConfig()), key, value); err != nil {
+			return o, fmt.Errorf("-set %s: %w", pair, err)
+		}
 		o.pinned.Keys[key] = value
 	}
 	switch {
@@ -84,6 +88,10 @@ func parseOptions(args []string, out io.Writer) (o options, err error) {
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case o.workers < 1:
 		err = errors.New("-workers must be positive")
+	case min(o.runs, o.pinned.Groups, o.pinned.Faults, o.shrinkRuns) < 0 || o.duration < 0:
+		err = errors.New("-n, -time, -groups, -max-faults and -shrink must not be negative")
+	case !slices.Contains([]int{0, 2, 3}, o.pinned.Replicas):
+		err = errors.New("-replicas must be 2 or 3")
 	case o.planFile != "" && o.pinFlags != "":
 		err = fmt.Errorf("-plan cannot be used with%s: edit the file", o.pinFlags)
 	}

@@ -103,9 +103,6 @@ func (r *runner) run(j job) {
 			o.Violations = append(o.Violations, check.Violation{Kind: notReplayed, Text: fmt.Sprintf("the hashes of two runs are %x and %x", o.Hash, again.Hash)})
 		}
 	}
-	o.Violations = slices.DeleteFunc(o.Violations, func(v check.Violation) bool {
-		return len(r.only) > 0 && !slices.Contains(r.only, string(v.Kind)) && !slices.Contains(r.only, label(v))
-	})
 	r.mu.Lock()
 	r.summary.add(j, o)
 	first := slices.IndexFunc(o.Violations, func(v check.Violation) bool { return !r.explained[v.Kind] })

@@ -33,7 +33,7 @@ func TestBrokerSurvivesCrashes(t *testing.T) {
 }
 
 func TestServerThatExitsIsAViolation(t *testing.T) {
-	require.Contains(t, sim(t, self, 1, "-seed 1 -mode single -workloads plain -set flushDiskType=typo -shrink 0"), "Violation exit (1): seed-1")
+	require.Contains(t, sim(t, self, 1, "-seed 1 -mode single -workloads plain -set storePathCommitLog=/store/lock/log -shrink 0"), "Violation exit (1): seed-1")
 }
 
 func TestFailurePrintsItsCommandAndAShrunkPlan(t *testing.T) {
@@ -56,7 +56,7 @@ func TestWorkerThatHangsIsAViolation(t *testing.T) {
 }
 
 func TestInvalidOptionsAreRejected(t *testing.T) {
-	for _, args := range []string{"-mode typo", "-workers 0", "-plan missing.json", "-ci", "7"} {
+	for _, args := range []string{"-mode typo", "-workers 0", "-plan missing.json", "-ci", "7", "-n -1", "-replicas 7", "-set typo=1"} {
 		sim(t, nil, 2, args)
 	}
 }
