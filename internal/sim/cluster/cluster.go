@@ -56,6 +56,7 @@ type cluster struct {
 	clientClock sched.Process
 	idle        time.Duration // by how much all wall clocks have jumped
 	watchers    []watcher
+	leader      *host // the controller that has made the last election
 	result      Result
 }
 

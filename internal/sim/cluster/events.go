@@ -17,6 +17,7 @@ import (
 
 const (
 	eventDiverged plan.Event = "diverged"
+	eventDecided  plan.Event = "controller-election"
 
 	pathExit      = "exit"
 	pathTimerRoll = "timer-roll"
@@ -35,6 +36,7 @@ var logEvents = []struct {
 	{plan.Acting, "this slave becomes the acting master"},
 	{eventDiverged, "the commit logs have diverged"},
 	{eventDiverged, "the master has lost messages, or has an older copy"},
+	{eventDecided, "elected a master"},
 	{"torn-commit-log", "truncating the commit log after its last valid record"},
 	{"recovery-from-slave", "has recovered them from a slave"},
 	{"offset-rewind", "queues have lost messages"},
@@ -79,6 +81,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 		switch e.event {
 		case plan.Elected:
 			c.elected(h, line)
+		case eventDecided:
+			c.leader = h
 		case eventDiverged:
 			w.process.diverged, w.process.connected = true, time.Time{}
 		case plan.SlaveConnected:

@@ -67,7 +67,7 @@ func (c *cluster) inject(planned plan.Fault) {
 		c.sleep(f.delay(0, 20, 300, 3000))
 	}
 	candidates := map[plan.Target][]*host{plan.Slave: f.group.slaves(), plan.NameServer: c.nameServers,
-		plan.Controller: c.controllers, plan.Proxy: c.proxies, plan.Remote: c.remote, plan.Source: {source}}[planned.Target]
+		plan.Controller: {f.anyController()}, plan.Proxy: c.proxies, plan.Remote: c.remote, plan.Source: {source}}[planned.Target]
 	if len(candidates) > 0 {
 		f.host = plan.Pick(f.rand, candidates...)
 	}
@@ -109,6 +109,14 @@ func (f *fault) delay(limitsMs ...int) time.Duration {
 func (f *fault) oneIn(n int) bool { return f.rand.IntN(n) == 0 }
 
 func (f *fault) anyCrash() history.Effect { return plan.Pick(f.rand, history.Kill, history.PowerLoss) }
+
+// anyController prefers the leader. It returns nil if there are no controllers.
+func (f *fault) anyController() *host {
+	if len(f.controllers) == 0 || f.leader != nil && f.oneIn(2) {
+		return f.leader
+	}
+	return plan.Pick(f.rand, f.controllers...)
+}
 
 func (f *fault) anySlave() *host { return plan.Pick(f.rand, f.group.slaves()...) }
 

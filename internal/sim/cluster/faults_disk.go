@@ -64,7 +64,7 @@ func (f *fault) stallCrash() {
 		f.crashTogether(append(f.group.slaves(), f.group.master), history.PowerLoss)
 	} else {
 		f.host.crash(history.PowerLoss, "")
-		f.host.downFor(f.duration)
+		f.reboot()
 	}
 }
 

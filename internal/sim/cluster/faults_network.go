@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"rocketd/internal/sim/history"
 	"rocketd/internal/sim/network"
@@ -77,13 +78,15 @@ func (f *fault) stallReplication() (heal func()) {
 
 func (f *fault) stallPort() { f.healLater(f.stallReplication()) }
 
-// lagCrash crashes the master, whichever replica lags.
-func (f *fault) lagCrash() { f.crashAheadOfSlaves().downFor(f.duration) }
+// lagCrash crashes the master, whichever replica lags. After 2 s, a slave leaves the SyncStateSet.
+func (f *fault) lagCrash() {
+	f.crashAheadOfSlaves(f.delay(1900, 1900, 5000, 12000)).downFor(f.duration)
+}
 
-// crashAheadOfSlaves returns the master that it has crashed. The longer stalls remove slaves from the SyncStateSet.
-func (f *fault) crashAheadOfSlaves() *host {
+// crashAheadOfSlaves returns the master that it has crashed.
+func (f *fault) crashAheadOfSlaves(lag time.Duration) *host {
 	heal, master := f.stallReplication(), f.group.master
-	f.sleep(f.delay(1900, 1900, 5000, 12000))
+	f.sleep(lag)
 	master.crash(plan.Pick(f.rand, history.PowerLoss, f.anyCrash()), "")
 	heal()
 	return master

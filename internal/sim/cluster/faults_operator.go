@@ -57,14 +57,14 @@ func (f *fault) swapRoles(slave *host) {
 }
 
 func (f *fault) promote() {
-	f.takeDownMaster()
+	f.takeDownMaster(f.delay(2000, 12000, 12000))
 	f.sleep(f.delay(3000))
 	f.swapRoles(f.anySlave())
 }
 
-func (f *fault) takeDownMaster() *host {
+func (f *fault) takeDownMaster(lag time.Duration) *host {
 	if f.oneIn(2) {
-		return f.crashAheadOfSlaves()
+		return f.crashAheadOfSlaves(lag)
 	}
 	f.aimAtResponse(responseTimeout)
 	master := f.group.master
@@ -77,10 +77,10 @@ func (f *fault) minorityDown() {
 	down := f.anySlave()
 	switch {
 	case len(f.controllers) > 2 && (f.plan.Replicas < 3 || f.oneIn(2)):
-		down = plan.Pick(f.rand, f.controllers...)
+		down = f.anyController()
 		f.takeDown(down)
 	case f.host == f.group.master:
-		down = f.takeDownMaster()
+		down = f.takeDownMaster(f.delay(1500)) // the slaves stay in sync, so one can be elected
 	default:
 		f.takeDown(down)
 	}
@@ -150,6 +150,8 @@ func (f *fault) backlog() {
 		h = f.host
 	}
 	f.takeDown(h)
+	h.cpuDelay.Store(int64(upTo(f.rand, time.Millisecond)))
+	defer h.cpuDelay.Store(0)
 	h.downFor(20*time.Second + 3*f.duration)
 	f.makeMaster(h)
 }

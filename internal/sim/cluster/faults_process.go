@@ -5,6 +5,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"slices"
 
 	"rocketd/internal/sim/history"
@@ -20,7 +21,15 @@ func (f *fault) kill() {
 func (f *fault) powerLoss() {
 	f.aimAtResponse(responseTimeout)
 	f.host.crash(history.PowerLoss, "")
-	f.host.downFor(f.duration)
+	f.reboot()
+}
+
+// reboot starts the host after a power loss. Sometimes its network comes up later than its server.
+func (f *fault) reboot() {
+	if f.host.downFor(f.duration); f.oneIn(4) {
+		defer f.host.cutOff("everything", func(netip.Addr) bool { return true })()
+		f.sleep(f.delay(2000, 12000))
+	}
 }
 
 func (f *fault) restart() {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -38,6 +39,7 @@ type host struct {
 	disk       disk
 	diskFaults []*diskFault
 	skew       time.Duration
+	cpuDelay   atomic.Int64 // see busyClock
 	boots      int
 	process    *process // nil while the server is down
 	holds      int      // the number of faults that keep the server down

@@ -7,6 +7,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -24,6 +25,18 @@ import (
 // clock is virtual, and shows the wall time of the calling process (package sched).
 var clock = clockwork.NewRealClock()
 
+// busyClock simulates a slow CPU: each reading takes the host's cpuDelay. Computation takes no virtual time otherwise,
+// so no service would ever have a backlog.
+type busyClock struct {
+	clockwork.Clock
+	host *host
+}
+
+func (c busyClock) Now() time.Time {
+	time.Sleep(time.Duration(c.host.cpuDelay.Load()))
+	return c.Clock.Now()
+}
+
 func (c *cluster) serveBroker(p *process) error { return c.serveBrokerAs(p, p.host) }
 
 // serveBrokerAs runs a Broker with the configuration of the given replica.
@@ -32,7 +45,7 @@ func (c *cluster) serveBrokerAs(p *process, replica *host) error {
 	h.c.mu.Lock()
 	cfg, err := c.brokerConfig(replica)
 	deps := broker.Deps{
-		FS: p.fs, Clock: clock, Log: p.log, Listen: p.net.Listen, Dial: p.net.Dial,
+		FS: p.fs, Clock: busyClock{clock, h}, Log: p.log, Listen: p.net.Listen, Dial: p.net.Dial,
 		Host: broker.Host{Name: h.name, IP: h.ip.String(), PID: 1 + h.rand.IntN(30000), MemoryBytes: 8 << 30,
 			BootID: fmt.Sprintf("%x-0000-0000-0000-%012d", h.ip.As4(), h.boots)},
 		LookupHost: func(_ context.Context, name string) ([]string, error) { return []string{name}, nil },

@@ -143,9 +143,8 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 	}
 	if len(o.Kinds) == 0 { // every plan restarts servers, because most bugs show only in recovery
 		kinds = append(subset(r, kinds, 1+r.IntN(7)), Pick(r, Kill, Stop, PowerLoss, CrashAtWrite))
-		if compound := Pick(r, StallCrash, LagCrash, LagCrash, CrashAll, Promote); compound.appliesTo(*p) {
-			kinds = append(kinds, compound)
-		}
+		compound := slices.DeleteFunc([]Kind{StallCrash, LagCrash, CrashAll, Promote, MinorityDown}, func(k Kind) bool { return !k.appliesTo(*p) })
+		kinds = append(kinds, Pick(r, compound...))
 	}
 	var last []Fault
 	for exclusive := 0; len(kinds) > 0 && len(p.Faults)+len(last) < o.Faults; {

@@ -35,6 +35,9 @@ type grpcClient struct {
 func grpcClients(l *load, endpoints ...Endpoint) {
 	l.useTopic(2, "+message.type=NORMAL")
 	l.subscribe(history.Subscription{Pop: true})
+	// A new gRPC consumer can start at the latest message, so the group pops once before the first send.
+	l.setUp(protocol.NewRequest(protocol.PopMessage, &protocol.PopHeader{ConsumerGroup: l.topic, Topic: l.topic, QueueID: -1, MaxMsgNums: 1,
+		InitMode: protocol.PopInitMax, InvisibleMs: grpcInvisible.Milliseconds(), BornMs: l.env.Now().Add(giveUpAfter).UnixMilli()}), protocol.PollingTimeout, protocol.PullNotFound)
 	l.spawn("producer", func(c *client) {
 		var proxies []*grpcClient
 		for _, e := range endpoints {
@@ -57,11 +60,22 @@ func dialProxy(c *client, addr string) *grpcClient {
 	dial, reconnect := c.env.Dial(c.name), backoff.DefaultConfig
 	reconnect.MaxDelay = 5 * time.Second
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: requestTimeout}),
+		grpc.WithPerRPCCredentials(attemptDelay{}), grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: requestTimeout}),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
 	must(err)
 	context.AfterFunc(c.ctx, func() { _ = conn.Close() })
 	return &grpcClient{c, addr, v2.NewMessagingServiceClient(conn), &v2.Resource{Name: c.topic}}
+}
+
+// attemptDelay lets each attempt of a call take time. After a failed write, grpc-go retries in a loop until its reader has
+// seen the error too, and the simulator preempts no goroutine.
+type attemptDelay struct{}
+
+func (attemptDelay) RequireTransportSecurity() bool { return false }
+
+func (attemptDelay) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	time.Sleep(time.Millisecond)
+	return map[string]string{}, nil
 }
 
 // within returns the context of a call. A crash ends the call by closing the connection, because a context cancels more

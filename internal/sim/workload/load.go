@@ -7,6 +7,7 @@ package workload
 import (
 	"cmp"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,11 +36,17 @@ func (c *Clients) newLoad(name string) *load {
 	return &load{Clients: c, env: c.env, topic: name, random: &random{source: c.env.Rand("workload/" + name)}}
 }
 
-// setUp sends an admin request to every master.
-func (l *load) setUp(req *protocol.Command) {
+// setUp sends an admin request to every master, until it succeeds or gets one of the expected codes.
+func (l *load) setUp(req *protocol.Command, expected ...int32) {
 	for _, broker := range l.env.Brokers {
 		if l.err == nil {
-			l.err = l.operator.retry(func() response { return l.operator.call(l.Master(broker), req) }).err()
+			l.err = l.operator.retry(func() response {
+				r := l.operator.call(l.Master(broker), req)
+				if slices.Contains(expected, r.Code) {
+					r.Code = protocol.Success
+				}
+				return r
+			}).err()
 		}
 	}
 }
