@@ -61,11 +61,18 @@ func (c *checker) owed(m *message) bool {
 // waiting returns the groups that still have to process m.
 func (c *checker) waiting(m *message) (groups []string) {
 	for _, s := range c.subscriptions(m) {
-		if m.send.Start >= s.Since && (s.Until == 0 || m.send.Start < s.Until) && m.by(s.Group).of(history.Ack) == nil {
+		if m.send.Start >= s.Since && (s.Until == 0 || m.send.Start < s.Until) && m.by(s.Group).of(history.Ack) == nil && !c.mayLoseStart(s, m) {
 			groups = append(groups, s.Group)
 		}
 	}
 	return groups
+}
+
+// mayLoseStart reports whether a promotion may have undone the creation of a group, and with it its start offset. That takes
+// an asynchronous slave that a fault kept from fetching them.
+func (c *checker) mayLoseStart(s history.Subscription, m *message) bool {
+	return s.Since > 0 && !c.SyncReplication && c.mayLose(metadata, &history.Op{Queue: m.send.Queue, Start: s.Since, End: s.Since}) &&
+		slices.ContainsFunc(c.Faults, func(f history.Fault) bool { return f.Broker == m.send.Queue.Broker && overlaps(f, s.Since, s.Since) })
 }
 
 // Pending reports whether a group still has to process a message that was sent at or after since.

@@ -49,7 +49,7 @@ func Build(dir, pkg, out string) error {
 		cmd.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
 		return cmd.Run()
 	}
-	if err := build("runtime", "time"); err != nil {
+	if err := build("runtime", "time", "context"); err != nil {
 		return fmt.Errorf("%s: %w: the patched runtime does not compile: %w", version, ErrUnsupported, err)
 	}
 	return build("-o", out, pkg)

@@ -35,6 +35,14 @@ var patches = []patch{
 	{"runtime/time.go", "func time_runtimeNow() (sec int64, nsec int32, mono int64) {", "@ if simSeeded() { return simNow() }"},
 	{"time/time.go", "var startNano int64 = runtimeNano() - 1", "var startNano int64"},
 
+	// A context cancels its children in the order of their creation. That of its map depends on their addresses.
+	{"context/context.go", `"sync/atomic"`, `@; "maps"; "slices"`},
+	{"context/context.go", "children map[canceler]struct{}", "simChildren int; children map[canceler]int"},
+	{"context/context.go", "make(map[canceler]struct{})", "map[canceler]int{}"},
+	{"context/context.go", "p.children[child] = struct{}{}", "p.simChildren++; p.children[child] = p.simChildren"},
+	{"context/context.go", "for child := range c.children {",
+		"for _, child := range slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] }) {"},
+
 	// Speed only: a run lasts a second, so page faults and stack growth would take much of its time.
 	{"runtime/mem_linux.go", "if debug.disablethp != 0 {", "sysHugePageOS(v, n); @"},
 	{"runtime/stack.go", "var startingStackSize uint32 = fixedStack", "var startingStackSize uint32 = 16 << 10"},

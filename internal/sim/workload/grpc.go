@@ -78,8 +78,7 @@ func (attemptDelay) GetRequestMetadata(context.Context, ...string) (map[string]s
 	return map[string]string{}, nil
 }
 
-// within returns the context of a call. A crash ends the call by closing the connection, because a context cancels more
-// than eight children in an order that does not replay.
+// within returns the context of a call. A crash ends the call by closing the connection.
 func (g *grpcClient) within(timeout time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(metadata.AppendToOutgoingContext(context.Background(), "x-mq-client-id", g.name, "x-mq-language", "JAVA", "x-mq-client-version", "5.0.7"), timeout)
 }
