@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Pull consumers. Java: DefaultMQPushConsumerImpl, and DefaultLitePullConsumerImpl for those with their own offsets.
+// Pull consumers. Java: DefaultMQPushConsumerImpl, DefaultLitePullConsumerImpl.
 
 package workload
 
@@ -21,6 +21,16 @@ const (
 	pullSuspend    = 10 * time.Second
 	commitInterval = 5 * time.Second
 	unknownOffset  = -1
+	maxBuffered    = 8
+)
+
+// library is the client library that a consumer imitates. They differ in how they handle PULL_OFFSET_MOVED.
+type library int
+
+const (
+	javaPush library = iota // discards its buffer, commits the new offset, and loads it again
+	goPush                  // the same, but first commits the old offset for 10 s, like Java 4.9; it may omit the last commit
+	litePull                // pulls at the new offset, but commits the old one until it gets a message
 )
 
 // puller is the configuration of a pull consumer.
@@ -29,6 +39,8 @@ type puller struct {
 	own       bool // the application stores the offsets
 	broadcast bool
 	acksOnly  bool // deliveries are not recorded, because their checks assume one cluster
+	library   library
+	buffers   bool // it pulls ahead of the application
 	tag, sql  string
 	// sendBack reports whether the application has failed and the Broker has taken the message back. It may be nil.
 	sendBack func(*client, history.Op, *message.Message) bool
@@ -38,15 +50,24 @@ type puller struct {
 type cursor struct {
 	*puller
 	queue       history.Queue
-	offset      int64
+	offset      int64         // of the next pull
+	consumed    *atomic.Int64 // the offset that the consumer commits or stores
+	buffer      []history.Op  // the acks of the messages that the application has yet to process
+	suggested   int64         // suggestWhichBrokerId of the last response
 	committedAt time.Time
 }
 
 func (p *puller) cursor(q history.Queue) *cursor {
-	if p.own {
-		return &cursor{puller: p, queue: q}
+	cur := &cursor{puller: p, queue: q, consumed: new(atomic.Int64), committedAt: time.Now()}
+	if !p.own {
+		cur.seek(unknownOffset)
 	}
-	return &cursor{puller: p, queue: q, offset: unknownOffset, committedAt: time.Now()}
+	return cur
+}
+
+func (cur *cursor) seek(offset int64) {
+	cur.offset = offset
+	cur.consumed.Store(offset)
 }
 
 // watch creates the workload's topic, and a group with one push consumer.
@@ -58,6 +79,13 @@ func (l *load) watch(perBroker int32, attributes string) {
 
 // consume starts a consumer of the queues.
 func (l *load) consume(role string, p *puller, queues []history.Queue) {
+	switch {
+	case p.broadcast || p.sendBack != nil:
+		p.library = pick(l.random, javaPush, goPush)
+	case !p.own:
+		p.library = pick(l.random, javaPush, goPush, litePull)
+	}
+	p.buffers = (p.broadcast || !p.own) && p.library != litePull && l.oneIn(2)
 	saved := make([]atomic.Int64, len(queues))
 	l.spawn(role, func(c *client) {
 		if !p.own || p.broadcast {
@@ -67,10 +95,12 @@ func (l *load) consume(role string, p *puller, queues []history.Queue) {
 			go func() {
 				cur := p.cursor(q)
 				if p.own {
-					cur.offset = saved[i].Load()
+					cur.offset, cur.consumed = saved[i].Load(), &saved[i]
+				} else {
+					go c.repeat(commitInterval, func() { cur.commit(c) })
 				}
-				for cur.pull(c, pullSuspend); c.alive(); cur.pull(c, pullSuspend) {
-					saved[i].Store(cur.offset)
+				for c.alive() {
+					cur.pullOnce(c, pullSuspend)
 				}
 			}()
 		}
@@ -92,6 +122,9 @@ func (p *puller) register(c *client, queues []history.Queue) {
 		ConsumeFromWhere: protocol.ConsumeFromFirstOffset}
 	if p.broadcast {
 		data.MessageModel = protocol.Broadcasting
+	}
+	if p.library == litePull {
+		data.ConsumeType = protocol.ConsumeActively
 	}
 	for i, q := range queues {
 		if i == 0 || q.Topic != queues[i-1].Topic {
@@ -115,48 +148,103 @@ func (p *puller) request(q history.Queue, offset int64, suspend time.Duration) *
 }
 
 func (cur *cursor) op(c *client, kind history.Kind) history.Op {
-	op := history.Op{Kind: kind, Subject: cur.group, Group: cur.group, Queue: cur.queue, Offset: cur.offset}
+	op := history.Op{Kind: kind, Subject: cur.group, Group: cur.group, Queue: cur.queue, Offset: cur.consumed.Load()}
 	if cur.broadcast {
 		op.Group = c.name // each member must process every message
 	}
 	return op
 }
 
-// pull makes one request and processes its messages.
+// pull is pullOnce for a consumer that commits between its pulls.
 func (cur *cursor) pull(c *client, suspend time.Duration) response {
+	r := cur.pullOnce(c, suspend)
+	if time.Since(cur.committedAt) >= commitInterval {
+		cur.committedAt = time.Now()
+		cur.commit(c)
+	}
+	return r
+}
+
+// pullOnce makes one request and processes its messages.
+func (cur *cursor) pullOnce(c *client, suspend time.Duration) response {
 	if cur.offset == unknownOffset {
 		return cur.loadOffset(c)
 	}
-	addr, req := c.readable(cur.queue.Broker), cur.request(cur.queue, cur.offset, suspend)
-	commits := !cur.own && cur.offset > 0 && addr == c.master(cur.queue.Broker)
-	if commits {
+	addr := cmp.Or(c.replicas(cur.queue.Broker)[cur.suggested], c.readable(cur.queue.Broker))
+	req, consumed := cur.request(cur.queue, cur.offset, suspend), cur.consumed.Load()
+	if !cur.own && cur.library != litePull && consumed > 0 && addr == c.master(cur.queue.Broker) {
 		req.SetField("sysFlag", fmt.Sprint(int32(rpc.IntField(req, "sysFlag"))|protocol.PullFlagCommitOffset))
-		req.SetField("commitOffset", fmt.Sprint(cur.offset))
+		req.SetField("commitOffset", fmt.Sprint(consumed))
 	}
 	r := c.poll(addr, req, suspend)
+	cur.suggested = r.number("suggestWhichBrokerId")
 	switch r.Code {
 	case protocol.Success, protocol.PullNotFound, protocol.PullRetryImmediately:
 		for _, m := range r.messages() {
 			cur.process(c, m, r)
 		}
-		previous := cur.offset
-		if cur.offset = r.number("nextBeginOffset"); cur.offset < previous {
-			c.observe(cur.op(c, history.Seek), r)
+		cur.advance(c, r)
+		if r.Code == protocol.PullNotFound || c.quiet.Load() {
+			cur.drain(c, 0)
+		}
+		cur.drain(c, maxBuffered)
+		if c.alive() && (r.ok() || cur.library != litePull) {
+			cur.updateConsumed()
 		}
 	case protocol.PullOffsetMoved:
-		cur.offset = r.number("nextBeginOffset")
-		c.observe(cur.op(c, history.Seek), r)
-		cur.release(c)
+		if cur.advance(c, r); cur.library != litePull {
+			cur.dropQueue(c)
+		}
 	default:
 		c.sleep(errorBackoff)
 	}
 	if !r.ok() {
 		c.sleep(50 * time.Millisecond) // a Broker that does not park the pull would otherwise use up the CPU time
 	}
-	if time.Since(cur.committedAt) >= commitInterval {
+	return r
+}
+
+// advance adopts the offset that a response gives for the next pull.
+func (cur *cursor) advance(c *client, r response) {
+	op := cur.op(c, history.Seek)
+	if op.Offset = r.number("nextBeginOffset"); op.Offset < cur.offset || r.Code == protocol.PullOffsetMoved {
+		c.observe(op, r)
+	}
+	cur.offset = op.Offset
+}
+
+// drain lets the application process all but the last keep messages of the buffer.
+func (cur *cursor) drain(c *client, keep int) {
+	for ; len(cur.buffer) > keep && c.alive(); cur.buffer = cur.buffer[1:] {
+		c.record(cur.buffer[0])
+	}
+}
+
+func (cur *cursor) updateConsumed() {
+	offset := cur.offset
+	for _, op := range cur.buffer {
+		offset = min(offset, op.Offset)
+	}
+	if cur.broadcast { // only PULL_OFFSET_MOVED lowers the stored offset
+		offset = max(offset, cur.consumed.Load())
+	}
+	cur.consumed.Store(offset)
+}
+
+// dropQueue is a push consumer's reaction to PULL_OFFSET_MOVED.
+func (cur *cursor) dropQueue(c *client) {
+	cur.buffer = nil
+	for i := 0; cur.library == goPush && i < 2 && c.sleep(commitInterval); i++ {
 		cur.commit(c)
 	}
-	return r
+	switch {
+	case !c.alive():
+	case cur.library == goPush && !cur.own && c.oneIn(2):
+		cur.seek(unknownOffset)
+	default:
+		cur.seek(cur.offset)
+		cur.release(c)
+	}
 }
 
 func (cur *cursor) process(c *client, m *message.Message, r response) {
@@ -170,7 +258,9 @@ func (cur *cursor) process(c *client, m *message.Message, r response) {
 	}
 	if (cur.sendBack == nil || !cur.sendBack(c, op, m)) && c.alive() {
 		op.Kind = history.Ack
-		c.record(op)
+		if cur.buffer = append(cur.buffer, op); !cur.buffers {
+			cur.drain(c, 0)
+		}
 	}
 }
 
@@ -187,7 +277,7 @@ func (cur *cursor) loadOffset(c *client) response {
 	r := c.call(c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.QueryConsumerOffset,
 		&protocol.QueryConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID})))
 	if r.ok() || r.Code == protocol.QueryNotFound {
-		cur.offset = r.number("offset")
+		cur.seek(r.number("offset"))
 		c.observe(cur.op(c, history.Seek), r)
 	} else {
 		c.sleep(errorBackoff)
@@ -196,10 +286,9 @@ func (cur *cursor) loadOffset(c *client) response {
 }
 
 func (cur *cursor) commit(c *client) {
-	if !cur.own && cur.offset != unknownOffset {
-		cur.committedAt = time.Now()
-		c.do(cur.op(c, history.CommitOffset), c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.UpdateConsumerOffset,
-			&protocol.UpdateConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID, CommitOffset: cur.offset})))
+	if op := cur.op(c, history.CommitOffset); !cur.own && op.Offset != unknownOffset {
+		c.do(op, c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.UpdateConsumerOffset,
+			&protocol.UpdateConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID, CommitOffset: op.Offset})))
 	}
 }
 
@@ -207,7 +296,7 @@ func (cur *cursor) commit(c *client) {
 func (cur *cursor) release(c *client) {
 	if !cur.own {
 		cur.commit(c)
-		cur.offset = unknownOffset
+		cur.seek(unknownOffset)
 	}
 }
 

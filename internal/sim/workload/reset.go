@@ -14,7 +14,7 @@ import (
 func reset(l *load) {
 	l.useTopic(1, "")
 	l.subscribe(history.Subscription{})
-	cur := (&puller{group: l.topic}).cursor(pick(l.random, l.queues...))
+	cur := (&puller{group: l.topic, library: pick(l.random, javaPush, goPush, litePull)}).cursor(pick(l.random, l.queues...))
 	l.rounds(func(c *client) {
 		m := c.newMessageFor(cur.queue)
 		sent := c.send(m).ok()
@@ -30,6 +30,9 @@ func reset(l *load) {
 		c.do(op, c.master(m.Queue.Broker), protocol.NewRequest(protocol.InvokeBrokerToResetOffset,
 			&protocol.ResetOffsetHeader{Topic: l.topic, Group: l.topic, QueueID: &m.Queue.ID, Offset: &m.Offset, IsForce: true}))
 		c.sleep(c.upTo(time.Second, 10*time.Second))
+		if c.oneIn(3) && cur.pull(c, 0).Code == protocol.PullOffsetMoved {
+			cur.release(c) // the consumer restarts before it has received a message
+		}
 		cur.catchUp(c)
 	})
 }
