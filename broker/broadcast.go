@@ -40,6 +40,7 @@ func (b *Broker) newPositions(clientsFile, lossFile *table.File) *position.Track
 			}
 		},
 		AwaitOffsets: func() error { return b.replication.AwaitOffsets(context.Background()) },
+		IsMaster:     func() bool { return b.replication.AcceptsWrites() },
 		LogStart:     func() int64 { return b.store.Marks().Min },
 		WakePulls: func(topic string, queueID int32) {
 			b.parked.Recheck(longpoll.Key{Topic: topic, QueueID: queueID}, math.MaxInt64)

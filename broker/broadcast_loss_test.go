@@ -50,10 +50,10 @@ func TestBroadcastConsumersAreRewoundAfterMessageLoss(t *testing.T) {
 						require.Equal(t, protocol.Success, request(client, protocol.HeartBeat, "", body).Code)
 					}
 				}
-				// returns the offset of a PULL_OFFSET_MOVED response, or ""
+				// returns the offset of a response that moves the consumer, or ""
 				movedTo := func(client int, offset int64) string {
 					resp := request(client, protocol.PullMessage, pullFields("T", offset, ""), "")
-					if next, _ := resp.Field("nextBeginOffset"); resp.Code == protocol.PullOffsetMoved {
+					if next, _ := resp.Field("nextBeginOffset"); resp.Remark == offsetResetRemark {
 						return next
 					}
 					return ""
@@ -77,6 +77,7 @@ func TestBroadcastConsumersAreRewoundAfterMessageLoss(t *testing.T) {
 				for range 2 { // the redirect is repeated, because a response can be lost
 					require.Equal(t, fmt.Sprint(first), movedTo(runs, read))
 				}
+				require.Equal(t, protocol.PullRetryImmediately, request(runs, protocol.PullMessage, pullFields("T", read, ""), "").Code, "the client keeps its buffer")
 				require.Empty(t, movedTo(runs, first))
 				require.Empty(t, movedTo(runs, end), "it has read them")
 				require.Empty(t, movedTo(behind, 1), "it has lost nothing")

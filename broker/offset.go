@@ -85,7 +85,8 @@ func (b *Broker) updateConsumerOffset(_ context.Context, c *remoting.Call, req *
 		return resp, nil
 	case replace:
 		b.commitForAdmin(req.ConsumerGroup, req.Topic, req.QueueID, offset)
-	case !b.offsets.Outdated(req.ConsumerGroup, req.Topic, req.QueueID, req.CommitOffset):
+	case !b.offsets.Outdated(req.ConsumerGroup, req.Topic, req.QueueID, req.CommitOffset) &&
+		!b.offsets.PredatesMove(req.ConsumerGroup, req.Topic, req.QueueID, req.CommitOffset):
 		b.offsets.Commit(req.ConsumerGroup, req.Topic, req.QueueID, offset)
 	case b.reportsCommitResult(c, req):
 		return resp, protocol.Errorf(protocol.SystemError, "%s: %v", rpc.CommitIgnoredRemark, rpc.ErrCommitIgnored)

@@ -125,8 +125,8 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	if b.static.Queues(h.Topic, h.Logical) != nil {
 		result.OffsetDelta = new(int64) // logical offsets equal physical ones
 	}
-	if b.redirectOffset(c, h, client, result) {
-		c.SetStatus(protocol.PullOffsetMoved, offsetResetRemark)
+	if code := b.redirectOffset(c, h, client, result); code != protocol.Success {
+		c.SetStatus(code, offsetResetRemark)
 		return result, nil
 	}
 	batch, err := b.store.Get(store.GetRequest{
@@ -153,6 +153,9 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	b.positions.Pulled(client, h, code, batch.NextOffset)
 	if code == protocol.Success {
 		result.SuggestWhichBrokerID = b.suggestedBrokerID(cfg, group, batch.LastPhyOffset)
+		if result.SuggestWhichBrokerID != 0 && b.offsets.PredatesMove(h.ConsumerGroup, h.Topic, h.QueueID, batch.NextOffset+1) {
+			result.SuggestWhichBrokerID = 0 // the master would take the group's progress on a slave for stale commits
+		}
 		b.stats.Get(request.Topic, h.ConsumerGroup, int64(batch.Count), int64(batch.Bytes))
 		c.Attach(batch)
 	} else {
@@ -184,20 +187,22 @@ func pullCode(status store.GetStatus, offset int64) int32 {
 	return protocol.PullOffsetMoved
 }
 
-// redirectOffset reports whether the response moves the client to another offset: after an offset reset by an admin, or
-// when a broadcasting client has switched between Proxy and Broker.
-func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client session.Broadcaster, result *protocol.PullResult) bool {
-	offset, moved := b.positions.TakeReset(c.PeerID(), h)
-	if moved {
+// redirectOffset returns the response code that moves the client to another offset, or Success: after a reset or a loss
+// of messages, or when a broadcasting client has switched between Proxy and Broker.
+func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client session.Broadcaster, result *protocol.PullResult) int32 {
+	offset, code := b.positions.TakeReset(c.PeerID(), h)
+	if code != protocol.Success {
 		result.MinOffset, result.MaxOffset, _ = b.store.QueueRange(h.Topic, h.QueueID)
 	} else if client.ClientID != "" {
-		offset, moved = b.positions.Resume(client, h)
+		if resumed, moved := b.positions.Resume(client, h); moved {
+			offset, code = resumed, protocol.PullOffsetMoved
+		}
 	}
-	if moved {
+	if code != protocol.Success {
 		result.NextBeginOffset = offset
 		b.positions.Pulled(client, h, protocol.PullOffsetMoved, offset)
 	}
-	return moved
+	return code
 }
 
 // commitPullOffsets records the group's pull offset and, on the first attempt, the consumer offset in the request.
@@ -317,7 +322,7 @@ var subscribeAll = protocol.SubscriptionData{SubString: protocol.SubscribeAll, E
 
 func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protocol.PullHeader, group *protocol.GroupConfig) (*protocol.SubscriptionData, error) {
 	members, ok := b.clients.Consumers.Group(h.ConsumerGroup)
-	if !ok {
+	if !ok || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
 		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
 	}
 	if !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {

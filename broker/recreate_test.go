@@ -140,6 +140,7 @@ func TestConsumersReadMessagesThatReuseLostOffsets(t *testing.T) {
 				resp := p.call(p.master, protocol.PullMessage, pullFields("T", 5, ""), "")
 				next, _ := resp.Field("nextBeginOffset")
 				require.Equal(t, []any{protocol.PullOffsetMoved, "1"}, []any{resp.Code, next}, "the consumer returns to its committed offset")
+				p.mustCall(protocol.PullMessage, pullFields("T", 1, ""), "")
 				commit(4)
 				offset, _ := p.master.offsets.Query("G", "T", 0)
 				require.EqualValues(t, 4, offset, "commits are accepted again after the reset")

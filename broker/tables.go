@@ -144,8 +144,8 @@ func (b *Broker) tableText(_ context.Context, c *remoting.Call, _ *protocol.Empt
 // repairOffsets lowers consumer offsets and delay level offsets that are beyond the end of their queues. That happens
 // when the tail of the commit log was lost, files were deleted, or a promoted slave lacks messages that were consumed
 // on the master. New messages reuse the missing offsets and would otherwise be skipped, so the result is saved before
-// any send.
-func (b *Broker) repairOffsets() {
+// any send. A failure to save it is logged and returned.
+func (b *Broker) repairOffsets() error {
 	writable := b.replication.AcceptsWrites()
 	promoted := writable && b.offsets.EndFollowing()
 	// With slave reads or an acting master, clients may hold offsets from a slave even if this store is empty.
@@ -177,9 +177,11 @@ func (b *Broker) repairOffsets() {
 	}
 	b.levels.Open()
 	b.levels.CommitOffsets(b.store.Marks().Flushed)
-	if err := b.saveRepairs(); err != nil {
+	err := b.saveRepairs()
+	if err != nil {
 		b.log.Error().Err(err).Msg("failed to save the consumer offsets and delay offsets after correcting them to match the queues; retrying")
 	}
+	return err
 }
 
 func (b *Broker) saveRepairs() error {

@@ -34,6 +34,8 @@ const poppedMember = "poppedFrom"
 // Committed is a snapshot of another Broker's consumer offsets.
 type Committed struct {
 	table   queueTable
+	pulled  queueTable
+	moved   queueTable // see moves.go
 	popped  queueTable // the queue offset at which each consumer group started POP consumption
 	resets  queueTable // pending offset resets (resets.go)
 	version protocol.DataVersion
@@ -60,20 +62,21 @@ func ReadCommitted(text []byte) (*Committed, error) {
 		return nil, err
 	}
 	remote.mergeLight()
-	c := &Committed{table: make(queueTable, len(remote.OffsetTable)), popped: queueTable{}, resets: queueTable{}, version: remote.DataVersion, read: wallClock.Now()}
-	c.popsBefore = remote.PopsBefore
-	for name, queues := range remote.OffsetTable {
+	return &Committed{
+		table: parseTable(remote.OffsetTable), pulled: parseTable(remote.PullTable), popped: parseTable(remote.PoppedTable),
+		resets: parseTable(remote.ResetTable), moved: parseTable(remote.MovedTable),
+		version: remote.DataVersion, read: wallClock.Now(), popsBefore: remote.PopsBefore,
+	}, nil
+}
+
+func parseTable(byName map[string]map[int32]int64) queueTable {
+	table := make(queueTable, len(byName))
+	for name, queues := range byName {
 		if queues != nil {
-			c.table[parseOffsetKey(name)] = queues
+			table[parseOffsetKey(name)] = queues
 		}
 	}
-	for name, queues := range remote.PoppedTable {
-		c.popped[parseOffsetKey(name)] = queues
-	}
-	for name, queues := range remote.ResetTable {
-		c.resets[parseOffsetKey(name)] = queues
-	}
-	return c, nil
+	return table
 }
 
 // BeginFollowing puts the table into slave mode, in which it also records, across restarts, which offsets were
@@ -144,6 +147,7 @@ func (s *offsetShard) clearLocal(key offsetKey, queueID int32) {
 func (o *Offsets) Introduce(master *Committed) {
 	o.introduced.Store(master)
 	o.dropDeleted(master)
+	o.introducePulls(master)
 	for key, queues := range master.table {
 		if key.group == message.TransConsumerGroup || key.group == message.ReviveGroup {
 			continue
@@ -188,6 +192,7 @@ func (o *Offsets) Follow(master *Committed) {
 		s.mu.Unlock()
 	}
 	o.followResets(master.resets)
+	o.followMoves(master, newest)
 	o.mu.Lock()
 	o.version = master.version // adopt the master's data version; Lead raises it on becoming acting master
 	o.mu.Unlock()
@@ -242,8 +247,8 @@ func (d *Delays) Advance(text []byte) error {
 func (o *Offsets) Advance(slave *Committed) {
 	for key, queues := range slave.table {
 		for queueID, offset := range queues {
-			if local, known := o.Query(key.group, key.topic, queueID); !known || offset > local {
-				o.Commit(key.group, key.topic, queueID, offset)
+			if local := o.See(key.group, key.topic, queueID); !local.known || offset > local.offset {
+				o.CommitSince(local, key.group, key.topic, queueID, offset)
 			}
 		}
 	}

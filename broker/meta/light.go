@@ -163,10 +163,12 @@ func (o *Offsets) dropDeleted(master *Committed) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.deleted) > 0 {
-		maps.DeleteFunc(master.table, func(key offsetKey, _ map[int32]int64) bool {
-			at, deleted := o.deleted[key.topic]
-			return deleted && master.read.Sub(at) < maxFetchTime
-		})
+		for _, table := range [...]queueTable{master.table, master.pulled, master.moved} {
+			maps.DeleteFunc(table, func(key offsetKey, _ map[int32]int64) bool {
+				at, deleted := o.deleted[key.topic]
+				return deleted && master.read.Sub(at) < maxFetchTime
+			})
+		}
 	}
 }
 

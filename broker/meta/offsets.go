@@ -76,6 +76,7 @@ type offsetShard struct {
 	start   queueTable    // start offsets for queues without a committed offset (startoffsets.go)
 	resets  queueTable    // pending resets, which consumers get with their next pull (resets.go)
 	rewinds *compactTable // pending rewinds: a consumer whose next pull is beyond this offset is moved back
+	moved   queueTable    // the offsets that groups were moved back from (moves.go)
 	popped  queueTable    // the offset of a group's first POP in each queue; slaves need it (follow.go)
 	local   queueTable    // on a slave: offsets committed here and not yet sent to the master
 
@@ -97,6 +98,7 @@ func NewOffsets(f *table.File) *Offsets {
 			start:   queueTable{},
 			resets:  queueTable{},
 			rewinds: newCompactTable(&o.keys),
+			moved:   queueTable{},
 			popped:  queueTable{},
 			local:   queueTable{},
 		}
@@ -110,6 +112,7 @@ type offsetsFile struct {
 	OffsetTable map[string]map[int32]int64 `json:"offsetTable"`
 	PullTable   map[string]map[int32]int64 `json:"pullOffsetTable"`
 	ResetTable  map[string]map[int32]int64 `json:"resets"`
+	MovedTable  map[string]map[int32]int64 `json:"movedFrom"`
 	OwnTable    map[string]map[int32]int64 `json:"committedAtSlave"`
 	PoppedTable map[string]map[int32]int64 `json:"poppedFrom"`
 	LightTable  map[string]int64           `json:"lmqOffsetTable"`
@@ -125,7 +128,7 @@ func (o *Offsets) read(text []byte) error {
 	if err := fastjson.Unmarshal(text, &rest); err != nil {
 		return err
 	}
-	for _, known := range []string{"dataVersion", "offsetTable", "pullOffsetTable", "groupTopicMap", resetsMember, localMember, poppedMember} {
+	for _, known := range []string{"dataVersion", "offsetTable", "pullOffsetTable", "groupTopicMap", resetsMember, movedMember, localMember, poppedMember} {
 		delete(rest, known)
 	}
 	if o.inLightFile() {
@@ -149,6 +152,11 @@ func (o *Offsets) read(text []byte) error {
 		o.shard(key).resets[key] = queues
 		o.keys.Add(key.topic, key.group)
 		o.trackClientReset(key)
+	}
+	for name, queues := range content.MovedTable {
+		key := parseOffsetKey(name)
+		o.shard(key).moved[key] = queues
+		o.keys.Add(key.topic, key.group)
 	}
 	for name, queues := range content.PoppedTable {
 		key := parseOffsetKey(name)
@@ -204,7 +212,7 @@ func (o *Offsets) See(group, topic string, queueID int32) Seen {
 }
 
 // CommitSince commits an offset for a request that may have been overtaken by later requests. If the stored offset has
-// changed since seen was read, it is not lowered.
+// changed since seen was read, it is not lowered. An offset that predates a move is ignored.
 func (o *Offsets) CommitSince(seen Seen, group, topic string, queueID int32, offset int64) {
 	o.commit(group, topic, queueID, offset, &seen)
 }
@@ -214,6 +222,9 @@ func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen 
 	s := o.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if seen != nil && s.predatesMove(key, queueID, offset) {
+		return
+	}
 	o.clearStartOffset(s, key, queueID)
 	delete(s.unused, key)
 	old, ok := s.stored.get(key, queueID)
@@ -221,6 +232,7 @@ func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen 
 		return
 	}
 	s.stored.set(key, queueID, offset)
+	o.endMove(s, key, queueID)
 	if o.slaveMode.Load() {
 		setIndexed(&o.keys, s.local, key, queueID, offset)
 	}
@@ -282,15 +294,19 @@ func (o *Offsets) QueryAll(group, topic string) map[int32]int64 {
 	return s.stored.queues(key)
 }
 
-// CommitPull sets a group's pull offset in a queue. Only the first one marks the table dirty: the value is a statistic,
-// but after a loss of messages the Broker must know which groups may hold an offset.
+// CommitPull sets a group's pull offset in a queue. The value is a statistic, so it marks the table dirty only after a
+// move (moves.go), and the first time: after a loss of messages the Broker must know which groups may hold an offset.
 func (o *Offsets) CommitPull(group, topic string, queueID int32, offset int64) {
 	key := offsetKey{topic: topic, group: group}
 	s := o.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, known := s.pulled.get(key, queueID); !known {
+	from, moved := s.moved[key][queueID]
+	if old, known := s.pulled.get(key, queueID); !known || moved && offset != old {
 		o.Changed()
+	}
+	if moved && offset >= from {
+		o.endMove(s, key, queueID)
 	}
 	s.pulled.set(key, queueID, offset)
 }
@@ -438,6 +454,7 @@ func (o *Offsets) Print(w *bufio.Writer) error {
 	}
 	for name, of := range map[string]func(*offsetShard) queueTable{
 		resetsMember: func(s *offsetShard) queueTable { return s.resets },
+		movedMember:  func(s *offsetShard) queueTable { return s.moved },
 		poppedMember: func(s *offsetShard) queueTable { return s.popped },
 	} {
 		if o.has(of) {

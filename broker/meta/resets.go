@@ -23,6 +23,8 @@ func (o *Offsets) AssignReset(group, topic string, queueID int32, offset int64) 
 	defer s.mu.Unlock()
 	o.clearStartOffset(s, key, queueID)
 	setIndexed(&o.keys, s.resets, key, queueID, offset)
+	pulled, _ := s.pulled.get(key, queueID)
+	o.moveBack(s, key, queueID, pulled, offset) // now, so that it is saved and replicated with the reset
 	s.stored.set(key, queueID, offset)
 	o.changed()
 }

@@ -44,7 +44,6 @@ func (t *Tracker) checksGroup(r queueReader) bool {
 }
 
 // rewindGroup returns the offset that a consumer of a clustering group must go back to after the Broker lost messages.
-// It does so once per connection: a response can be lost, but an application may also insist on its offset.
 func (t *Tracker) rewindGroup(peerID uint64, h *protocol.PullHeader) (int64, bool) {
 	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
 	if !t.checksGroup(r) || isProxiedBroadcast(h) {
@@ -57,7 +56,7 @@ func (t *Tracker) rewindGroup(peerID uint64, h *protocol.PullHeader) (int64, boo
 	_, pulled := offsets.QueryPull(r.reader, r.topic, r.queueID)
 	// Shortly after the loss any offset may be stale, even a newly committed one. Later, only a known consumer's may be.
 	suspect := recent || pulled && committed <= firstNew
-	if !lost || !suspect || h.QueueOffset <= max(firstNew, start) || !t.loss.tell(r, peerID) {
+	if _, sent := t.moves.last(r, peerID); sent || !lost || !suspect || h.QueueOffset <= max(firstNew, start) {
 		t.loss.accept(r)
 		return 0, false
 	}
@@ -93,21 +92,29 @@ func (l *loss) hasFormerMember(group queueReader, connected []string) bool {
 
 // rewindAfterLoss returns the offset that a broadcast consumer must go back to after the Broker lost messages. It does
 // so for every pull until the consumer has moved, because a response can be lost.
-func (t *Tracker) rewindAfterLoss(r queueReader, h *protocol.PullHeader) (int64, bool) {
-	if !t.loss.active() || t.loss.ignores(r) || t.loss.isCurrent(r) {
-		return 0, false
+func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
+	if !t.loss.active() || t.loss.ignores(r) {
+		return 0, protocol.Success
 	}
-	firstNew := h.QueueOffset
-	if logEnd, _, lost := t.loss.firstUnseen(r); lost {
-		firstNew = t.store.OffsetFrom(r.topic, r.queueID, logEnd)
-	} else if h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
-		firstNew = 0
+	if !t.loss.isCurrent(r) {
+		logEnd, _, lost := t.loss.firstUnseen(r)
+		if !lost && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
+			return 0, protocol.PullOffsetMoved
+		}
+		if lost {
+			if firstNew := t.store.OffsetFrom(r.topic, r.queueID, logEnd); h.QueueOffset > firstNew {
+				if group, ok := t.deps.Consumers.Group(h.ConsumerGroup); ok && group.ConsumeType() != protocol.ConsumePassively {
+					return firstNew, protocol.PullOffsetMoved
+				}
+				return t.loss.beginReplay(r, firstNew, h.QueueOffset), protocol.PullRetryImmediately
+			}
+		}
+		t.loss.accept(r)
 	}
-	if h.QueueOffset > firstNew {
-		return firstNew, true
+	if from, again := t.loss.continueReplay(r, peerID, h.QueueOffset, t.deps.Clock.Now()); again {
+		return from, protocol.PullRetryImmediately
 	}
-	t.loss.accept(r)
-	return 0, false
+	return 0, protocol.Success
 }
 
 // hasOffsetOfAnotherStore reports whether a broadcast push consumer's offset predates this store, which started empty.

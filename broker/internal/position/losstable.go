@@ -43,6 +43,8 @@ type lossReader struct {
 	Topic   string `json:"topic"`
 	QueueID int32  `json:"queueId"`
 	Seen    int    `json:"seen"`
+
+	Replay []int64 `json:"replay,omitempty"` // from and to
 }
 
 // loss tracks which consumers must be rewound after the commit log has lost its tail.
@@ -53,12 +55,13 @@ type loss struct {
 	emptyStore atomic.Bool // the store was empty at startup, so everything may have been lost
 
 	mu      sync.Mutex
-	count   int                    // the number of losses
-	logEnds []int64                // the end of the commit log after each of the latest losses, oldest first
-	recent  bool                   // the Broker has not run for reconnectTime since the last loss
-	seen    map[queueReader]int    // count when the consumer last had a valid offset
-	told    map[queueReader]uint64 // the connection over which a group was last rewound
-	members map[queueReader]int    // how many broadcast consumers of each group are in seen; keyed by group name and queue
+	count   int                 // the number of losses
+	logEnds []int64             // the end of the commit log after each of the latest losses, oldest first
+	recent  bool                // the Broker has not run for reconnectTime since the last loss
+	seen    map[queueReader]int // count when the consumer last had a valid offset
+	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
+
+	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
 }
 
 func newLoss(f *table.File) *loss {
@@ -110,7 +113,7 @@ func (l *loss) reset() {
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
 	l.count, l.logEnds, l.recent = 0, nil, false
-	l.seen, l.told, l.members = map[queueReader]int{}, map[queueReader]uint64{}, map[queueReader]int{}
+	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
 
 func (l *loss) changed() {
@@ -161,7 +164,6 @@ func (l *loss) markCurrent(r queueReader) {
 		return
 	}
 	l.seen[r.clone()] = l.count
-	delete(l.told, r)
 	l.changed()
 	if group, _, broadcast := strings.Cut(r.reader, "@"); broadcast && group != "" && !known {
 		l.members[queueReader{group, r.topic, r.queueID}]++
@@ -171,6 +173,10 @@ func (l *loss) markCurrent(r queueReader) {
 // accept is markCurrent for a pull. It saves a small table at once, because another crash would repeat the rewind.
 func (l *loss) accept(r queueReader) {
 	l.markCurrent(r)
+	l.saveIfSmall()
+}
+
+func (l *loss) saveIfSmall() {
 	l.mu.Lock()
 	small := len(l.seen) <= maxPromptReaders
 	l.mu.Unlock()
@@ -202,17 +208,6 @@ func (l *loss) firstUnseen(r queueReader) (logEnd int64, recent, lost bool) {
 	return l.logEnds[len(l.logEnds)-unseen], l.recent, true
 }
 
-// tell records that r is rewound over a connection. It returns false if that has happened before.
-func (l *loss) tell(r queueReader, peerID uint64) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if last, told := l.told[r]; told && last == peerID || len(l.told) >= maxLossReaders {
-		return false
-	}
-	l.told[r.clone()] = peerID
-	return true
-}
-
 func (l *loss) read(text []byte) error {
 	var content lossFile
 	if err := fastjson.Unmarshal(text, &content); err != nil || len(content.LogEnds) == 0 {
@@ -220,7 +215,10 @@ func (l *loss) read(text []byte) error {
 	}
 	l.count, l.logEnds, l.recent = content.Count, content.LogEnds, content.Recent
 	for _, r := range content.Readers {
-		l.seen[queueReader{r.Reader, r.Topic, r.QueueID}] = r.Seen
+		key := queueReader{r.Reader, r.Topic, r.QueueID}
+		if l.seen[key] = r.Seen; len(r.Replay) == 2 {
+			l.setReplay(key, r.Replay[0], r.Replay[1])
+		}
 	}
 	l.lostTail.Store(true)
 	l.persistent.Store(true)
@@ -233,7 +231,11 @@ func (l *loss) print(w *bufio.Writer) error {
 	if l.persistent.Load() {
 		content = lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent}
 		for r, seen := range l.seen {
-			content.Readers = append(content.Readers, lossReader{r.reader, r.topic, r.queueID, seen})
+			entry := lossReader{Reader: r.reader, Topic: r.topic, QueueID: r.queueID, Seen: seen}
+			if p := l.replays[r.group()][r.reader]; p != nil && p.from < p.to {
+				entry.Replay = []int64{p.from, p.to}
+			}
+			content.Readers = append(content.Readers, entry)
 		}
 	}
 	l.mu.Unlock()

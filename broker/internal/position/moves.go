@@ -1,72 +1,101 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// moves.go: remembers the groups that were recently moved with PULL_OFFSET_MOVED, so that they do not continue at their old
-// offset and skip the messages that they were moved back to. The response is repeated if it may have been lost with its
-// connection, and a slave cannot restore the old offset. Deviation: LEDGER.md, reset-repeated.
+// moves.go: moves a clustering group with PULL_OFFSET_MOVED. The response is sent once per connection: it can be lost with
+// its connection, but an application may also insist on its offset. Deviation: LEDGER.md, reset-repeated.
 
 package position
 
 import (
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"rocketd/protocol"
 )
 
-const maxMoves = 1 << 16
+// maxMoves limits the remembered moves. Further ones are not repeated.
+const maxMoves = 1 << 18
 
 type move struct {
 	peerID  uint64
-	offset  int64
 	expires time.Time
-	repeat  bool // the group has not pulled since, and nothing else repeats the response
 }
 
 // recentMoves holds the latest move of each group and queue.
 type recentMoves struct {
-	size atomic.Int64 // lets a pull skip the lock
-
 	mu      sync.Mutex
-	entries map[queueReader]*move
+	entries map[queueReader]move
+	// unknown stands for the moves that an earlier process or master has sent. It expires reconnectTime after startup.
+	unknown move
 }
 
 func (u *recentMoves) add(r queueReader, m move) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.entries == nil {
-		u.entries = map[queueReader]*move{}
-	}
 	if delete(u.entries, r); len(u.entries) < maxMoves {
-		u.entries[r.clone()] = &m
+		u.entries[r.clone()] = m
 	}
-	u.size.Store(int64(len(u.entries)))
 }
 
-// take returns a group's move, and reports whether this first pull after it has missed it.
-// Over the same connection the response has arrived,
-// and the application insists on its offset.
-func (u *recentMoves) take(r queueReader, peerID uint64, pullOffset int64) (m move, missed bool) {
-	if u.size.Load() == 0 {
-		return m, false
-	}
+// last returns a group's latest move, and whether it was sent over the given connection.
+func (u *recentMoves) last(r queueReader, peerID uint64) (m move, sent bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if entry := u.entries[r]; entry != nil {
-		m, entry.repeat = *entry, false
+	if m, ok := u.entries[r]; ok {
+		return m, m.peerID == peerID
 	}
-	return m, m.repeat && m.peerID != peerID && pullOffset > m.offset
+	return u.unknown, len(u.entries) >= maxMoves
 }
 
-func (u *recentMoves) expire(now time.Time) {
+// expire drops the old moves, except the rewinds that are still pending.
+func (u *recentMoves) expire(now time.Time, pending func(queueReader) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	maps.DeleteFunc(u.entries, func(_ queueReader, m *move) bool { return now.After(m.expires) })
-	u.size.Store(int64(len(u.entries)))
+	maps.DeleteFunc(u.entries, func(r queueReader, m move) bool { return now.After(m.expires) && !pending(r) })
 }
 
 // RecentlyMoved reports whether a group was moved in a queue within reconnectTime.
 func (t *Tracker) RecentlyMoved(group, topic string, queueID int32) bool {
 	t.moves.mu.Lock()
 	defer t.moves.mu.Unlock()
-	return t.moves.entries[queueReader{group, topic, queueID}] != nil
+	return t.deps.Clock.Now().Before(t.moves.entries[queueReader{group, topic, queueID}].expires)
+}
+
+// takeGroupReset is TakeReset for a clustering group.
+func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, moved bool) {
+	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
+	if t.checksGroup(r) && offsets.Outdated(r.reader, r.topic, r.queueID, 0) {
+		t.loss.accept(r) // an admin has reset the offset
+	}
+	firstNew, rewound := t.rewindGroup(peerID, h)
+	if offset, moved = offsets.TakeReset(r.reader, r.topic, r.queueID, h.QueueOffset); rewound {
+		offset, moved = firstNew, true // this repeats fewer messages, because the pull has the consumer's latest commit
+	}
+	if moved {
+		t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
+	} else {
+		offset, moved = t.repeatMove(r, peerID, h.QueueOffset)
+	}
+	if moved {
+		offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
+	}
+	return offset, moved
+}
+
+// repeatMove returns the offset for a consumer that would skip messages that its group was moved back to.
+func (t *Tracker) repeatMove(r queueReader, peerID uint64, pullOffset int64) (offset int64, missed bool) {
+	offsets := t.deps.Offsets
+	offset, _ = offsets.QueryPull(r.reader, r.topic, r.queueID)
+	if pullOffset <= offset || !offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1) || !t.deps.IsMaster() || t.IsBroadcasting(r.reader) {
+		return 0, false
+	}
+	earlier, sent := t.moves.last(r, peerID)
+	if sent || t.deps.Clock.Now().After(earlier.expires) {
+		return 0, false
+	}
+	t.moves.add(r, move{peerID, earlier.expires}) // with a new deadline, a client that always reconnects would never advance
+	if committed, ok := offsets.Query(r.reader, r.topic, r.queueID); ok && committed >= 0 {
+		offset = min(offset, committed) // a push consumer discards its buffered messages
+	}
+	return offset, true
 }

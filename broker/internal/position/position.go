@@ -52,6 +52,7 @@ type Deps struct {
 	Consumers    *session.Consumers
 	ClientsFile  *table.File
 	LossFile     *table.File
+	IsMaster     func() bool
 	LogStart     func() int64                      // the minimum offset of the commit log
 	AwaitOffsets func() error                      // waits until Offsets is saved and replicated
 	WakePulls    func(topic string, queueID int32) // wakes the long-polling pulls of a queue
@@ -71,11 +72,17 @@ type Tracker struct {
 
 // New returns a Tracker. Call Open before using it.
 func New(deps Deps) *Tracker {
-	return &Tracker{deps: deps, broadcasts: session.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile)}
+	return &Tracker{
+		deps: deps, broadcasts: session.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
+		moves: recentMoves{entries: map[queueReader]move{}},
+	}
 }
 
 // Open attaches the store.
-func (t *Tracker) Open(store Store) { t.store = store }
+func (t *Tracker) Open(store Store) {
+	t.store = store
+	t.moves.unknown.expires = t.deps.Clock.Now().Add(reconnectTime)
+}
 
 // ClientsTable returns the table of known broadcast consumers, which the caller loads and saves.
 func (t *Tracker) ClientsTable() *table.Kept { return t.clients.Kept }
@@ -92,7 +99,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
 			t.starts.expire(t.deps.Clock.Now())
-			t.moves.expire(t.deps.Clock.Now())
+			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)
 			t.loss.expire(t.deps.LogStart(), uptime)
 		}
 	}
@@ -118,8 +125,8 @@ func (t *Tracker) Reset(group, topic string, offsets map[int32]int64) {
 }
 
 // TakeReset returns, and clears, the offset that a pull must move to: after a reset by an admin, or when the queue was
-// recreated or truncated and the consumer's offset is stale.
-func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64, moved bool) {
+// recreated or truncated and the consumer's offset is stale. code is the response code, or Success for no move.
+func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	offsets := t.deps.Offsets
 	if t.loss.emptyStore.Load() && isProxiedBroadcast(h) { // the consumer may later pull directly with this offset
 		t.loss.markCurrent(anyReader(h.Topic, h.QueueID))
@@ -131,38 +138,27 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 		}
 	}
 	if client == "" {
-		return t.takeGroupReset(peerID, h)
+		return moveIf(t.takeGroupReset(peerID, h))
 	}
 	r := queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}
 	name := r.reader
 	if offsets.Outdated(h.ConsumerGroup, h.Topic, h.QueueID, 0) {
 		name = h.ConsumerGroup // an admin reset the offset while the group was offline
 	}
-	if offset, moved = offsets.TakeReset(name, h.Topic, h.QueueID, h.QueueOffset); !moved {
-		return t.rewindAfterLoss(r, h)
+	offset, moved := offsets.TakeReset(name, h.Topic, h.QueueID, h.QueueOffset)
+	if !moved {
+		return t.rewindAfterLoss(r, peerID, h)
 	}
+	t.loss.endReplay(r)
 	t.loss.accept(r)
-	return offset, offset != 0 || h.QueueOffset != 0 // no move from 0 to 0: PULL_OFFSET_MOVED pauses the client
+	return moveIf(offset, offset != 0 || h.QueueOffset != 0) // no move from 0 to 0: PULL_OFFSET_MOVED pauses the client
 }
 
-// takeGroupReset is TakeReset for a clustering group.
-func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, moved bool) {
-	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
-	if t.checksGroup(r) && offsets.Outdated(r.reader, r.topic, r.queueID, 0) {
-		t.loss.accept(r) // an admin has reset the offset
+func moveIf(offset int64, moved bool) (int64, int32) {
+	if moved {
+		return offset, protocol.PullOffsetMoved
 	}
-	firstNew, rewound := t.rewindGroup(peerID, h)
-	if offset, moved = offsets.TakeReset(r.reader, r.topic, r.queueID, h.QueueOffset); rewound {
-		offset, moved = firstNew, true // this repeats fewer messages, because the pull has the consumer's latest commit
-	}
-	switch earlier, missed := t.moves.take(r, peerID, h.QueueOffset); {
-	case missed && !moved: // the deadline stays, or a client that reconnects after each move would never advance
-		offset, moved = earlier.offset, true
-		t.moves.add(r, move{peerID, offset, earlier.expires, true})
-	case moved:
-		t.moves.add(r, move{peerID, offset, t.deps.Clock.Now().Add(reconnectTime), !rewound}) // rewindGroup repeats its own moves
-	}
-	return offset, moved
+	return 0, protocol.Success
 }
 
 func (t *Tracker) queueEnd(topic string, queueID int32) int64 {

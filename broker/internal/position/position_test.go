@@ -44,6 +44,7 @@ func newTracker(t *testing.T) (*Tracker, *fakeStore, *clockwork.FakeClock) {
 		Clock: clock, Topics: meta.NewTopics(file("topics")), Offsets: meta.NewOffsets(file("offsets")),
 		Consumers: session.NewConsumers(), ClientsFile: file("clients"), LossFile: file("rewinds"),
 		Settings: func() Settings { return Settings{TrackBroadcasts: true} },
+		IsMaster: func() bool { return true },
 		LogStart: func() int64 { return 0 }, WakePulls: func(string, int32) {}, AwaitOffsets: func() error { return nil },
 	})
 	tracker.Open(store)
@@ -94,9 +95,9 @@ func TestABroadcastConsumerIsRewoundUntilItHasMoved(t *testing.T) {
 	tracker.MessagesLost(200, false)
 	tracker.join(1, protocol.Broadcasting)
 	pull := func(offset int64) string {
-		return fmt.Sprint(tracker.TakeReset(1, &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset}))
+		return outcome(tracker.TakeReset(1, &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset}))
 	}
-	require.Equal(t, []string{"2 true", "2 true", "0 false", "0 false"}, []string{pull(4), pull(4), pull(2), pull(4)})
+	require.Equal(t, []string{"retry 2", "retry 2", "served", "served"}, []string{pull(4), pull(4), pull(2), pull(4)})
 }
 
 func TestTheOldestBroadcastClientIsEvicted(t *testing.T) {
@@ -112,37 +113,74 @@ func TestTheOldestBroadcastClientIsEvicted(t *testing.T) {
 func TestAGroupIsRewoundToTheFirstLossSinceItsLastPull(t *testing.T) {
 	tracker, store, _ := newTracker(t)
 	pull := func(group string, peerID uint64, offset int64) string {
-		return fmt.Sprint(tracker.TakeReset(peerID, &protocol.PullHeader{ConsumerGroup: group, Topic: "T", QueueOffset: offset}))
+		return outcome(tracker.TakeReset(peerID, &protocol.PullHeader{ConsumerGroup: group, Topic: "T", QueueOffset: offset}))
 	}
 	tracker.deps.Offsets.CommitPull("offline", "T", 0, 3)
 	tracker.MessagesLost(200, true)
-	require.Equal(t, "0 false", pull("running", 1, 2))
+	require.Equal(t, "served", pull("running", 1, 2))
 
 	tracker = New(tracker.deps)
 	tracker.Open(store)
 	require.NoError(t, tracker.LossTable().Load())
 	tracker.MessagesLost(400, true)
-	require.Equal(t, "4 true", pull("running", 1, 5))
-	require.Equal(t, "4 true", pull("running", 2, 5), "the response may have been lost with the connection")
-	require.Equal(t, "0 false", pull("running", 2, 5), "the application insists")
-	require.Equal(t, "0 false", pull("TOOLS_CONSUMER", 1, 5))
+	require.Equal(t, "moved 4", pull("running", 1, 5))
+	require.Equal(t, "moved 4", pull("running", 2, 5), "the response may have been lost with the connection")
+	require.Equal(t, "served", pull("running", 2, 5), "the application insists")
+	require.Equal(t, "served", pull("TOOLS_CONSUMER", 1, 5))
 
 	tracker.loss.expire(0, reconnectTime)
-	require.Equal(t, "2 true", pull("offline", 1, 3))
-	require.Equal(t, "0 false", pull("new", 1, 5))
+	require.Equal(t, "moved 2", pull("offline", 1, 3))
+	require.Equal(t, "served", pull("new", 1, 5))
 }
 
 func TestALossDoesNotReplayAWholeQueue(t *testing.T) {
 	tracker, _, _ := newTracker(t)
 	pull := func(group string) string {
-		return fmt.Sprint(tracker.TakeReset(2, &protocol.PullHeader{ConsumerGroup: group, Topic: "T", QueueOffset: 4}))
+		return outcome(tracker.TakeReset(2, &protocol.PullHeader{ConsumerGroup: group, Topic: "T", QueueOffset: 4}))
 	}
 	tracker.MessagesLost(200, true)
 	tracker.join(1, protocol.Broadcasting)
-	require.Equal(t, "2 true", pull("G"), "another broadcast consumer pulls before its heartbeat")
+	require.Equal(t, "moved 2", pull("G"), "another broadcast consumer pulls before its heartbeat")
 
 	tracker.deps.Consumers.Register("new", session.Client{Peer: fakePeer{id: 2}, ClientID: "c2"}, protocol.ConsumerData{
 		GroupName: "new", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromTimestamp,
 	})
-	require.Equal(t, "0 false", pull("new"))
+	require.Equal(t, "served", pull("new"))
+}
+
+func outcome(offset int64, code int32) string {
+	return map[int32]string{
+		protocol.Success: "served", protocol.PullOffsetMoved: fmt.Sprint("moved ", offset), protocol.PullRetryImmediately: fmt.Sprint("retry ", offset),
+	}[code]
+}
+
+func TestABroadcastConsumerIsRewoundAgainIfItRestartsAtItsStoredOffset(t *testing.T) {
+	tracker, store, clock := newTracker(t)
+	header := func(offset int64) *protocol.PullHeader {
+		return &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset}
+	}
+	pull := func(peerID uint64, offset int64) string {
+		tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: peerID}, ClientID: "c"},
+			protocol.ConsumerData{GroupName: "G", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting})
+		return outcome(tracker.TakeReset(peerID, header(offset)))
+	}
+	waits := func(offset int64) bool {
+		group, _ := tracker.deps.Consumers.Group("G")
+		return tracker.AwaitsHeartbeat(9, group, header(offset))
+	}
+	tracker.MessagesLost(200, true)
+	require.Equal(t, []string{"retry 2", "served", "served"}, []string{pull(1, 4), pull(1, 2), pull(1, 3)})
+	require.True(t, waits(5))
+
+	tracker = New(tracker.deps)
+	tracker.Open(store)
+	require.NoError(t, tracker.LossTable().Load())
+	tracker.loss.expire(0, reconnectTime)
+	require.Equal(t, []bool{false, true, false}, []bool{waits(2), waits(4), waits(5)})
+	require.Equal(t, []string{"retry 2", "served"}, []string{pull(2, 4), pull(2, 2)})
+	for range 2 {
+		clock.Advance(processingTime)
+		require.Equal(t, "served", pull(2, 3))
+	}
+	require.Equal(t, []string{"served", "retry 3", "served"}, []string{pull(3, 3), pull(4, 4), pull(5, 5)})
 }

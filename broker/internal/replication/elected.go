@@ -60,7 +60,7 @@ func (r *electedMaster) Recover(context.Context) error {
 	if err := r.reconcileDeletedTopics(); err != nil {
 		return err
 	}
-	r.RepairOffsets()
+	_ = r.RepairOffsets() // it logs the error, and the periodic save retries
 	return r.createMissingTopics()
 }
 

@@ -92,7 +92,7 @@ type Hooks struct {
 
 	SaveRepairs   func() error // writes the consumer offsets and rewinds that RepairOffsets has changed
 	SaveProgress  func() error // writes the consumer offsets, and the state that belongs to them, to disk
-	RepairOffsets func()       // lowers consumer offsets that are beyond the end of their queues
+	RepairOffsets func() error // lowers consumer offsets that are beyond the end of their queues
 }
 
 // Deps are the dependencies of a Manager.

@@ -16,8 +16,7 @@ import (
 const repairRetryInterval = time.Second
 
 func (r staticMaster) repair() {
-	r.RepairOffsets()
-	r.repairsUnsaved.Store(r.SaveRepairs() != nil) // RepairOffsets has logged the error
+	r.repairsUnsaved.Store(r.RepairOffsets() != nil) // RepairOffsets has logged the error
 }
 
 // awaitRepairsSaved reports whether the corrections were saved before ctx ended.

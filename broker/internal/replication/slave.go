@@ -78,7 +78,7 @@ func (s *slave) open() {
 
 func (s *slave) Recover(context.Context) error {
 	if s.epoch != nil && !s.store.Continued() {
-		s.RepairOffsets()
+		_ = s.RepairOffsets() // it logs the error, and the periodic save retries
 	}
 	s.Offsets.BeginFollowing()
 	if s.epoch == nil {

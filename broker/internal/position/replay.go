@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// replay.go: the rewinds of broadcast push consumers after a loss of messages. PULL_OFFSET_MOVED would make them discard
+// their buffered messages, and the Broker does not know which those are. PULL_RETRY_IMMEDIATELY keeps the buffer, but
+// does not lower the offset that the client stores. So the Broker remembers the reused offsets, and rewinds the consumer
+// again if it resumes among them over a new connection. Deviation: LEDGER.md, offsets-beyond.
+
+package position
+
+import (
+	"strings"
+	"time"
+
+	"rocketd/broker/session"
+	"rocketd/protocol"
+)
+
+// processingTime is how long a consumer must stay connected after a pull until those messages count as processed.
+const processingTime = 2 * time.Minute
+
+// replay is a range of reused offsets that a consumer may have stored without having processed the new messages.
+type replay struct {
+	from, to int64
+
+	peerID   uint64    // the connection over which the consumer is reading the range
+	pulled   int64     // its offset at pulledAt, which becomes from after processingTime
+	pulledAt time.Time // zero if there is no such connection
+}
+
+// group returns the key of a broadcast consumer's group.
+func (r queueReader) group() queueReader {
+	r.reader, _, _ = strings.Cut(r.reader, "@")
+	return r
+}
+
+// setReplay requires mu.
+func (l *loss) setReplay(r queueReader, from, to int64) {
+	r = r.clone()
+	if l.replays[r.group()] == nil {
+		l.replays[r.group()] = map[string]*replay{}
+	}
+	l.replays[r.group()][r.reader] = &replay{from: from, to: to}
+	if _, known := l.seen[r]; !known {
+		l.seen[r] = 0 // a replay is saved with this entry, and counts towards maxLossReaders
+	}
+}
+
+// beginReplay records that r must read a range again, and returns where it starts.
+func (l *loss) beginReplay(r queueReader, from, to int64) int64 {
+	l.mu.Lock()
+	if old := l.replays[r.group()][r.reader]; old != nil && from <= old.to {
+		from, to = min(from, old.from), max(to, old.to)
+	}
+	l.setReplay(r, from, to)
+	l.changed()
+	l.mu.Unlock()
+	l.saveIfSmall()
+	return from
+}
+
+// continueReplay records a pull, and reports whether r must go back because it may have restarted at its stored offset.
+func (l *loss) continueReplay(r queueReader, peerID uint64, offset int64, now time.Time) (from int64, again bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch p := l.replays[r.group()][r.reader]; {
+	case p == nil:
+	case p.pulledAt.IsZero() || p.peerID != peerID:
+		if p.covers(offset) {
+			return p.from, true
+		}
+		p.peerID, p.pulled, p.pulledAt = peerID, offset, now
+	case now.Sub(p.pulledAt) >= processingTime:
+		if p.from < p.to && p.from < p.pulled {
+			p.from = p.pulled
+			l.changed()
+		}
+		p.pulled, p.pulledAt = offset, now
+	}
+	return 0, false
+}
+
+func (p *replay) covers(offset int64) bool { return p.from < offset && offset <= p.to }
+
+func (l *loss) endReplay(r queueReader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if members := l.replays[r.group()]; members[r.reader] != nil {
+		delete(members, r.reader)
+		l.changed()
+	}
+}
+
+// AwaitsHeartbeat reports whether a pull must be rejected because it comes from an unidentified member of a broadcast
+// group that may need a rewind.
+func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *session.GroupInfo, h *protocol.PullHeader) bool {
+	l := t.loss
+	if !l.persistent.Load() || group.MessageModel() != protocol.Broadcasting || isProxiedBroadcast(h) || group.ClientID(peerID) != "" {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.replays[queueReader{h.ConsumerGroup, h.Topic, h.QueueID}] {
+		if p.covers(h.QueueOffset) {
+			return true
+		}
+	}
+	return l.recent
+}
