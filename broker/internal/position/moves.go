@@ -62,24 +62,35 @@ func (t *Tracker) RecentlyMoved(group, topic string, queueID int32) bool {
 }
 
 // takeGroupReset is TakeReset for a clustering group.
-func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, moved bool) {
+func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
 	if t.checksGroup(r) && offsets.Outdated(r.reader, r.topic, r.queueID, 0) {
 		t.loss.accept(r) // an admin has reset the offset
 	}
 	firstNew, rewound := t.rewindGroup(peerID, h)
-	if offset, moved = offsets.TakeReset(r.reader, r.topic, r.queueID, h.QueueOffset); rewound {
+	offset, moved := offsets.TakeReset(r.reader, r.topic, r.queueID, h.QueueOffset)
+	if rewound {
 		offset, moved = firstNew, true // this repeats fewer messages, because the pull has the consumer's latest commit
 	}
 	if moved {
 		t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
-	} else {
-		offset, moved = t.repeatMove(r, peerID, h.QueueOffset)
+	} else if offset, rewound = t.repeatMove(r, peerID, h.QueueOffset); !rewound {
+		return 0, protocol.Success
 	}
-	if moved {
-		offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
+	offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
+	if rewound && offset > 0 && t.mayHaveUnknownBuffer(h) {
+		return offset, protocol.PullRetryImmediately // the client keeps its buffer
 	}
-	return offset, moved
+	return offset, protocol.PullOffsetMoved
+}
+
+// mayHaveUnknownBuffer reports whether a pull may come from a push consumer whose first unfinished message the Broker
+// does not know: it has committed nothing, and its heartbeat is late or goes to a Proxy.
+func (t *Tracker) mayHaveUnknownBuffer(h *protocol.PullHeader) bool {
+	_, committed := t.deps.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID)
+	_, joined := t.deps.Consumers.Group(h.ConsumerGroup)
+	return h.SysFlag&(protocol.PullFlagSuspend|protocol.PullFlagCommitOffset) == protocol.PullFlagSuspend &&
+		(!committed && !joined || t.IsBroadcasting(h.ConsumerGroup))
 }
 
 // repeatMove returns the offset for a consumer that would skip messages that its group was moved back to.

@@ -138,7 +138,7 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 		}
 	}
 	if client == "" {
-		return moveIf(t.takeGroupReset(peerID, h))
+		return t.takeGroupReset(peerID, h)
 	}
 	r := queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}
 	name := r.reader
@@ -151,14 +151,10 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 	}
 	t.loss.endReplay(r)
 	t.loss.accept(r)
-	return moveIf(offset, offset != 0 || h.QueueOffset != 0) // no move from 0 to 0: PULL_OFFSET_MOVED pauses the client
-}
-
-func moveIf(offset int64, moved bool) (int64, int32) {
-	if moved {
-		return offset, protocol.PullOffsetMoved
+	if offset == 0 && h.QueueOffset == 0 {
+		return 0, protocol.Success // PULL_OFFSET_MOVED would only pause the client
 	}
-	return 0, protocol.Success
+	return offset, protocol.PullOffsetMoved
 }
 
 func (t *Tracker) queueEnd(topic string, queueID int32) int64 {

@@ -184,3 +184,10 @@ func TestABroadcastConsumerIsRewoundAgainIfItRestartsAtItsStoredOffset(t *testin
 	}
 	require.Equal(t, []string{"served", "retry 3", "served"}, []string{pull(3, 3), pull(4, 4), pull(5, 5)})
 }
+
+func TestAnUnknownPushConsumerKeepsItsBufferWhenItIsRewound(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	tracker.MessagesLost(200, true)
+	h := &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: 4, SysFlag: protocol.PullFlagSuspend}
+	require.Equal(t, "retry 2", outcome(tracker.TakeReset(1, h)))
+}
