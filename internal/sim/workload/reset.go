@@ -25,6 +25,10 @@ func reset(l *load) {
 			cur.release(c)
 		}
 		c.sleep(c.upTo(time.Second, 10*time.Second)) // the old offset reaches the disks
+		end := c.call(c.master(m.Queue.Broker), protocol.NewRequest(protocol.GetMaxOffset, &protocol.GetMaxOffsetHeader{Topic: l.topic, QueueID: m.Queue.ID}))
+		if !end.ok() || end.number("offset") < m.Offset {
+			return // the queue may have lost messages, and a reset past its end would skip the next one
+		}
 		op := cur.op(c, history.ResetOffset)
 		op.Offset = m.Offset
 		c.do(op, c.master(m.Queue.Broker), protocol.NewRequest(protocol.InvokeBrokerToResetOffset,
