@@ -7,6 +7,7 @@
 package popservice
 
 import (
+	"bytes"
 	"time"
 
 	"rocketd/broker/pop"
@@ -30,6 +31,7 @@ func (s *Service) logEnd() int64 { return s.store.Marks().Appended }
 // Recover advances the consumer offsets past the pops whose checkpoints are newer than the offsets. A master calls it
 // before it serves requests.
 func (s *Service) Recover() {
+	s.recoveredEnd = s.logEnd()
 	s.initReviveOffsets()
 	if s.timer == nil {
 		return
@@ -87,6 +89,26 @@ func (s *Service) replayPop(phyOffset, from int64, next map[pop.Queue]int64) {
 	if last, _, _, ok := s.store.TagsCodeAt(c.Topic, c.QueueID, end-1); ok && last >= 0 && last < c.LogEnd { // else the topic was recreated
 		next[q] = end
 	}
+}
+
+// isRedelivered reports whether the retry m of a checkpoint was stored before this master started. A crash can come between
+// a checkpoint's retries and their ack; they are then the last messages of their queue. In any doubt it returns false.
+func (s *Service) isRedelivered(c *pop.Checkpoint, m *message.Message) bool {
+	if c.LogEnd == 0 || c.LogEnd >= s.recoveredEnd || m.UniqKey() == "" {
+		return false
+	}
+	end := s.store.OffsetFrom(m.Topic, m.QueueID, s.recoveredEnd)
+	for at := end - 1; at >= max(end-int64(c.Count), 0); at-- {
+		phyOffset, _, _, ok := s.store.TagsCodeAt(m.Topic, m.QueueID, at)
+		if !ok || phyOffset < c.LogEnd {
+			return false
+		}
+		if old, err := s.store.Message(phyOffset); err == nil && old.UniqKey() == m.UniqKey() && old.ReconsumeTimes == m.ReconsumeTimes &&
+			old.BornTimestampMs == m.BornTimestampMs && bytes.Equal(old.Body, m.Body) {
+			return true
+		}
+	}
+	return false
 }
 
 // ackRedelivered stores an ack for messages that are now in their retry topic. It takes effect if the revive service

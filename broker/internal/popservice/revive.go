@@ -169,6 +169,9 @@ func (s *Service) retryPopped(c *pop.Checkpoint, m *message.Message) error {
 		return err
 	}
 	m.QueueID = queueID
+	if s.isRedelivered(c, m) {
+		return nil
+	}
 	m.BornHost, m.StoreHost = s.StoreHost, s.StoreHost
 	receipt, err := s.store.PutCopy(m)
 	s.count(&s.retries, c.Group, c.Topic, putStatus(err))

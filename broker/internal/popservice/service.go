@@ -138,6 +138,8 @@ type Service struct {
 	Deps
 	store *store.Store
 	timer *delay.Timer // nil if the timer is disabled; all pops are then rejected
+	// recoveredEnd is the end of the commit log when this master started.
+	recoveredEnd int64
 
 	queues          pop.Queues
 	inflight        pop.Flights

@@ -172,3 +172,25 @@ func TestRecordsAreBufferedUntilAMasterAcceptsThem(t *testing.T) {
 	require.False(t, f.HasBuffered())
 	require.Equal(t, []int32{2, 0b01}, []int32{returned.Count, returned.Acked})
 }
+
+func TestARetryWhoseAckWasLostInACrashIsNotStoredAgain(t *testing.T) {
+	f := newFixture(t)
+	f.EnsureTopic = func(topic *protocol.TopicConfig) (*protocol.TopicConfig, error) { return topic, nil }
+	c := &pop.Checkpoint{Topic: "T", Group: "G", Count: 2, LogEnd: f.logEnd()}
+	retry := func(key string) (stored int64) {
+		m := &message.Message{Body: []byte("m"), ReconsumeTimes: 1}
+		m.SetProperty(message.PropUniqKey, key)
+		require.NoError(t, f.retryPopped(c, m))
+		_, stored, _ = f.store.QueueRange(m.Topic, 0)
+		return stored
+	}
+	require.EqualValues(t, 1, retry("first"))
+	f.Recover()
+	require.EqualValues(t, 1, retry("first"))
+	require.EqualValues(t, 2, retry("second"))
+
+	c.LogEnd = f.logEnd() // popped again after an offset reset
+	require.EqualValues(t, 3, retry("other"))
+	f.Recover()
+	require.EqualValues(t, 4, retry("second"))
+}
