@@ -10,6 +10,7 @@ import (
 
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 )
 
 func popLatest(l *load) {
@@ -19,9 +20,12 @@ func popLatest(l *load) {
 		if !c.call(c.master(q.Broker), groupRequest(group, manyRetries, nil)).ok() {
 			return
 		}
+		// With its own tag, the group's first pop returns nothing, and so leaves no checkpoint in the commit log.
+		tag := pick(c.random, "", group, group)
 		missing := map[string]bool{}
 		popOnce := func() response {
-			all, r := c.pop(q.Broker, protocol.PopHeader{ConsumerGroup: group, InitMode: protocol.PopInitMax, InvisibleMs: 10000})
+			all, r := c.pop(q.Broker, protocol.PopHeader{ConsumerGroup: group, InitMode: protocol.PopInitMax, InvisibleMs: 10000,
+				ExpressionType: "TAG", Expression: tag})
 			for _, p := range all {
 				delete(missing, p.Subject)
 				go c.ack(p)
@@ -32,12 +36,13 @@ func popLatest(l *load) {
 		since := l.env.History.Now()
 		if first.ok() || first.Code == protocol.PollingTimeout || first.Code == protocol.PullNotFound {
 			for range 2 { // a new group also gets the last message before its start
-				if m := c.newMessageFor(q); c.send(m).ok() {
+				m := c.newMessageFor(q).with(message.PropTags, group)
+				if m.Tag = group; c.send(m).ok() {
 					missing[m.Subject] = true
 				}
 			}
 		}
-		l.env.History.Subscribe(history.Subscription{Group: group, Topic: l.topic, Pop: true, Since: since, Until: l.env.History.Now()})
+		l.env.History.Subscribe(history.Subscription{Group: group, Topic: l.topic, Tag: tag, Pop: true, Since: since, Until: l.env.History.Now()})
 		go func() {
 			for c.sleep(c.upTo(15 * time.Second)); len(missing) > 0; {
 				popOnce()
