@@ -147,8 +147,9 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 		kinds = append(kinds, Pick(r, compound...))
 	}
 	var last []Fault
+	maxGapMs := Pick(r, 6000, 10000, 20000)
 	for exclusive := 0; len(kinds) > 0 && len(p.Faults)+len(last) < o.Faults; {
-		f := p.newFault(r, Pick(r, kinds...))
+		f := p.newFault(r, Pick(r, kinds...), maxGapMs)
 		if f.Kind == LoseHost {
 			last = append(last, f)
 		} else {
@@ -167,12 +168,12 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 	return nil
 }
 
-func (p *Plan) newFault(r *rand.Rand, kind Kind) Fault {
+func (p *Plan) newFault(r *rand.Rand, kind Kind, maxGapMs int) Fault {
 	f := Fault{
-		Kind: kind, AfterMs: r.IntN(Pick(r, 2000, 12000, 20000)), ForMs: 1 + r.IntN(Pick(r, 500, 4000, 15000)),
+		Kind: kind, AfterMs: r.IntN(Pick(r, 2000, maxGapMs/2, maxGapMs)), ForMs: 1 + r.IntN(Pick(r, 500, 4000, 15000)),
 		Group: r.IntN(p.Groups), Seed: r.Uint64N(1e6),
 	}
-	if r.IntN(12) == 0 {
+	if r.IntN(16) == 0 {
 		f.AfterMs += 25000 // the checker excuses duplicates near a fault, so some faults must be far from the others
 	}
 	roles := []Target{Master, Master, Master, Master, Master, NameServer}

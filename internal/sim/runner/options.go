@@ -40,7 +40,7 @@ func parseOptions(args []string, out io.Writer) (o options, err error) {
 	pins.Var(list(&o.pinned.Workloads), "workloads", "run exactly this `list` of workloads")
 	pins.Var(list(&o.pinned.Kinds), "faults", fmt.Sprint("choose among this `list` of faults: ", plan.Kinds))
 	pins.Var(list(&keys), "set", "a `list` of key=value for every Broker")
-	pins.IntVar(&o.pinned.Faults, "max-faults", 20, "faults per plan")
+	pins.IntVar(&o.pinned.Faults, "max-faults", 30, "faults per plan")
 	pins.IntVar(&o.pinned.Groups, "groups", 0, "the number of replica groups")
 	pins.IntVar(&o.pinned.Replicas, "replicas", 0, "2 or 3 Brokers per group, in the modes elected and controller")
 	pins.BoolVar(&o.pinned.NoSkew, "no-skew", false, "give all hosts the same clock")
