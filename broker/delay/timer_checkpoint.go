@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"path"
 
+	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
 
@@ -108,10 +109,11 @@ func (t *Timer) TakeOver(d Delivered) {
 	}
 }
 
-// deliveredBySlave reports whether a slave delivered the message at a timer queue offset while this master was down.
-// Messages that were due before this master stopped are never attributed to the slave.
-func (t *Timer) deliveredBySlave(offset, dueMs int64) bool {
-	return t.slaveDelivered.covers(offset, dueMs) && dueMs >= t.deliveredMs
+// deliveredBySlave reports whether a slave delivered a message of the timer queue while this master was down.
+// Messages that were due before this master stopped are never attributed to the slave. Nor are POP acks: a second one is
+// harmless, and their checkpoint may be in a part of this master's revive queue that the slave did not have.
+func (t *Timer) deliveredBySlave(m *message.Message, dueMs int64) bool {
+	return t.slaveDelivered.covers(m.QueueOffset, dueMs) && dueMs >= t.deliveredMs && !isPopAck(m)
 }
 
 // syncVersion copies the master's checkpoint version on a slave, and increases it when the slave starts delivering. A

@@ -149,7 +149,7 @@ func (t *Timer) fireEntry(s *openSlot, e *logEntry) error {
 		}
 		return t.roll(m, e.writeMs)
 	}
-	if isRecalled(m, s.recalled) || t.deliveredBySlave(m.QueueOffset, e.dueMs()) {
+	if isRecalled(m, s.recalled) || t.deliveredBySlave(m, e.dueMs()) {
 		return nil
 	}
 	if err := t.deliver(m, e.writeMs); err != nil {

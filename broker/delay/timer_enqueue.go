@@ -95,7 +95,7 @@ func (t *Timer) enqueueAt(offset int64, limits *TimerLimits) error {
 		return nil
 	}
 	now := min(t.nowMs(), t.readMs) // capped at readMs, so that this message cannot overtake earlier ones in the wheel
-	if t.covered.covers(offset, dueMs) || t.deliveredBySlave(offset, dueMs) {
+	if t.covered.covers(offset, dueMs) || t.deliveredBySlave(m, dueMs) {
 		return nil
 	}
 	if limits.Follows {

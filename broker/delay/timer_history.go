@@ -102,6 +102,8 @@ func isPopRecord(m *message.Message) bool {
 	return strings.HasPrefix(topic, message.ReviveTopicPrefix)
 }
 
+func isPopAck(m *message.Message) bool { return isPopRecord(m) && m.Tags() != "ck" }
+
 // beyondWindow reports whether m was stored so long before its due time that a replica may roll it.
 func (t *Timer) beyondWindow(m *message.Message) bool {
 	dueMs, ok := dueTime(m)

@@ -305,3 +305,15 @@ func TestAJavaMasterDoesNotAdoptACheckpointThatHasPassedUnrolledMessages(t *test
 	f.run(99, f.a, TimerLimits{Acting: true}, nil)
 	require.Negative(t, stateVersion())
 }
+
+func TestAReturningMasterDeliversPopAcksThatItsSlaveHasDelivered(t *testing.T) {
+	f := newFailback(t)
+	for i, tag := range []string{"ck", "ack"} {
+		f.send(tag, 1)
+		f.log.waiting[i].SetProperty(message.PropRealTopic, message.ReviveTopicPrefix+"cluster")
+		f.log.waiting[i].SetProperty(message.PropTags, tag)
+	}
+	f.a.TakeOver(Delivered{BeforeMs: f.start.Add(2 * time.Hour).UnixMilli(), Next: 2})
+	f.run(3, f.a, TimerLimits{}, nil)
+	require.Equal(t, map[string]int{"ack": 1}, f.log.put)
+}

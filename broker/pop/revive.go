@@ -92,7 +92,7 @@ type reviveQueue struct {
 	next    int64         // offset of the next record
 	pending []*Checkpoint // checkpoints that still wait for acks or redelivery, in queue order
 	byID    map[ID]*Checkpoint
-	// early has the acks without a checkpoint, until the first round has read all records; then it is nil. A promoted slave
+	// early has the acks without a checkpoint, until the timer has caught up after the start; then it is nil. A promoted slave
 	// stores its buffered checkpoints while its timer is already delivering their acks.
 	early map[ID][]int64
 }
@@ -141,7 +141,9 @@ func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
 	if more, err := s.read(q, id, func(m *message.Message) error { return q.take(m, &s.Deps) }); more || err != nil {
 		return err
 	}
-	q.early = nil
+	if pastMs >= s.finished.startMs { // the timer has delivered the records that were overdue at the start
+		q.early = nil
+	}
 	for len(q.pending) > 0 && ctx.Err() == nil && q.pending[0].DueMs+GraceMs < pastMs {
 		c := q.pending[0]
 		if err := s.finish(c, id); err != nil {

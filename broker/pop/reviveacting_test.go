@@ -73,3 +73,14 @@ func TestACheckpointThatASlaveReturnsLateIsNotRedelivered(t *testing.T) {
 	require.NoError(t, p.round(t.Context(), 0, math.MaxInt64))
 	require.Zero(t, p.redelivered)
 }
+
+func TestAnAckWaitsForItsCheckpointWhileTheTimerCatchesUp(t *testing.T) {
+	p := newAckedPop(t)
+	p.PastMs = func() int64 { return 0 }
+	p.ack.PhyOffset, p.ck.PhyOffset = 1, 2
+	p.log.records = []*message.Message{p.ack}
+	p.oneRound(t, p.Run)
+	p.log.records = append(p.log.records, p.ck)
+	require.NoError(t, p.round(t.Context(), 0, math.MaxInt64))
+	require.Zero(t, p.redelivered)
+}
