@@ -345,6 +345,7 @@ func (m *Master) leave(r *replica) bool {
 func (m *Master) transfer(ctx context.Context, r *replica) error {
 	var b []byte
 	format := m.chunkFormat(r)
+	var written time.Time // a wake-up without data must not postpone the heartbeat
 	for first := true; ; first = false {
 		settings := m.settings()
 		size := min(int(settings.HATransferBatchSize), format.maxBytes)
@@ -366,7 +367,7 @@ func (m *Master) transfer(ctx context.Context, r *replica) error {
 		}
 		if used == 0 {
 			if !first {
-				grown := m.awaitAppend(ctx, r, settings.heartbeat(m.epoch > 0))
+				grown := m.awaitAppend(ctx, r, settings.heartbeat(m.epoch > 0)-m.clock.Since(written))
 				switch {
 				case ctx.Err() != nil:
 					return nil
@@ -381,7 +382,8 @@ func (m *Master) transfer(ctx context.Context, r *replica) error {
 		if _, err := r.conn.Write(b[:used]); err != nil {
 			return fmt.Errorf("failed to send the commit log: %w", err)
 		}
-		pause := r.speed.add(m.clock.Now(), int(end-next), settings)
+		written = m.clock.Now()
+		pause := r.speed.add(written, int(end-next), settings)
 		if settings.InSyncReplicas <= 1 && m.epoch == 0 && end == m.log.Marks().Appended {
 			pause = max(pause, batchDelay)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -271,4 +272,20 @@ func TestFlowControlIsExceededByAtMostOneChunk(t *testing.T) {
 	settings.HAFlowControlEnable, settings.MaxHATransferByteInSecond = true, 1000
 	m.connect(t, 0).read()
 	require.EqualValues(t, settings.HATransferBatchSize, m.Slaves()[0].Next)
+}
+
+func TestWakeUpsWithoutDataDoNotPostponeTheHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMaster(t, &memoryLog{bytes: []byte("old")})
+		s := m.connect(t, 0)
+		s.read()
+		for range 6 {
+			synctest.Wait()
+			m.clock.Advance(time.Second)
+			m.Appended()
+		}
+		require.NoError(t, s.conn.SetReadDeadline(time.Now().Add(time.Second)))
+		_, text := s.read()
+		require.Empty(t, text)
+	})
 }
