@@ -87,24 +87,33 @@ func (c *checker) checkCompletion(m *message) {
 		return
 	}
 	if m.of(history.Stored) == nil {
-		if !c.mayLose(messages, m.send) && !c.mayLoseForwarded(m) {
+		if !c.mayLose(messages, m.send) && (m.send.Class == history.Plain || !c.mayLoseForwarded(m.send)) {
 			c.report(Lost, m.send, "was acknowledged, but is not in topic %s", m.send.Queue.Topic)
 		}
 		return
 	}
 	for _, group := range c.waiting(m) {
-		if !m.by(group).of(history.SendBack).has(func(op *history.Op) bool { return c.mayLose(messages, op) }) {
+		if !m.by(group).has(c.mayLoseRetry) {
 			c.report(Skipped, m.send, "is in its topic, but group %s never processed it", group)
 		}
 	}
 }
 
-// mayLoseForwarded reports whether an acting master may have sent m to another master that was then allowed to lose it.
-func (c *checker) mayLoseForwarded(m *message) bool {
-	return c.Mode == history.ActingMaster && m.send.Class != history.Plain && slices.ContainsFunc(c.failures, func(f failure) bool {
-		return f.allowance[messages] > 0 && f.Broker != m.send.Queue.Broker && f.Start >= m.send.Start &&
+// mayLoseRetry reports whether op has led to a retry that a failure was allowed to lose.
+func (c *checker) mayLoseRetry(op *history.Op) bool {
+	if op.Kind == history.SendBack {
+		return c.mayLose(messages, op) || c.mayLoseForwarded(op)
+	}
+	return op.Kind == history.Deliver && op.Receipt != 0 && c.mayLoseForwarded(op)
+}
+
+// mayLoseForwarded reports whether an acting master may have sent the message that op has left pending to another master,
+// which was then allowed to lose it.
+func (c *checker) mayLoseForwarded(op *history.Op) bool {
+	return c.Mode == history.ActingMaster && slices.ContainsFunc(c.failures, func(f failure) bool {
+		return f.allowance[messages] > 0 && f.Broker != op.Queue.Broker && f.Start >= op.Start &&
 			slices.ContainsFunc(c.Faults, func(down history.Fault) bool {
-				return down.Broker == m.send.Queue.Broker && overlaps(down, c.horizon(f, messages)-aftermath, f.Start)
+				return down.Broker == op.Queue.Broker && overlaps(down, c.horizon(f, messages)-aftermath, f.Start)
 			})
 	})
 }
