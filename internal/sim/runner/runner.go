@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"rocketd/internal/sim/check"
@@ -66,6 +68,11 @@ func (r *runner) printf(format string, args ...any) {
 func (r *runner) sweep() error {
 	var running sync.WaitGroup
 	defer running.Wait()
+	terminated := make(chan os.Signal, 1)
+	if r.duration > 0 { // SIGTERM ends a timed sweep early, with its summary
+		signal.Notify(terminated, syscall.SIGTERM)
+		defer signal.Stop(terminated)
+	}
 	slots, start, reported := make(chan struct{}, r.workers), time.Now(), time.Now()
 	return r.eachJob(func(j job) bool {
 		if r.printPlans {
@@ -76,7 +83,7 @@ func (r *runner) sweep() error {
 		r.mu.Lock()
 		total := r.summary.total
 		r.mu.Unlock()
-		if r.failFast && total.failed > 0 || r.duration > 0 && time.Since(start) > r.duration {
+		if len(terminated) > 0 || r.failFast && total.failed > 0 || r.duration > 0 && time.Since(start) > r.duration {
 			return false
 		}
 		if time.Since(reported) > progressInterval {

@@ -18,14 +18,16 @@ import (
 	"time"
 )
 
-// maxCPUPerSecond is the CPU time that one virtual second may take.
-const maxCPUPerSecond = 5 * time.Second
+const (
+	heartbeatInterval  = 4 * time.Second // in virtual time
+	maxCPUPerHeartbeat = 5 * time.Second
+)
 
 var errBusyLoop = errors.New("virtual time has stopped")
 
-// sendHeartbeats writes white space, which JSON ignores, once per virtual second.
+// sendHeartbeats writes white space, which JSON ignores.
 func sendHeartbeats() {
-	for range time.Tick(time.Second) {
+	for range time.Tick(heartbeatInterval) {
 		fmt.Println()
 	}
 }
@@ -47,7 +49,7 @@ func (w *watchdog) watch(ctx context.Context, pid int) error {
 	for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
 		if cpu := userTime(pid); w.heartbeat.Swap(false) {
 			atHeartbeat = cpu
-		} else if cpu-atHeartbeat > maxCPUPerSecond {
+		} else if cpu-atHeartbeat > maxCPUPerHeartbeat {
 			return errBusyLoop
 		}
 	}

@@ -130,7 +130,7 @@ func (r *runner) execute(req request) (o outcome) {
 	}
 	dump := stderr.String()
 	cause := fatalLine.FindString(dump)
-	v := check.Violation{Kind: cluster.Panicked, At: time.Duration(stdout.output.Len()) * time.Second,
+	v := check.Violation{Kind: cluster.Panicked, At: time.Duration(stdout.output.Len()) * heartbeatInterval,
 		Text: fmt.Sprintf("the worker failed after %.1f CPU s (%v) %s", o.cpu.Seconds(), cmp.Or(context.Cause(ctx), err), cause)}
 	switch {
 	case errors.Is(context.Cause(ctx), errBusyLoop):
