@@ -68,6 +68,7 @@ var workloads = []Workload{
 	{Name: "transaction", start: transaction, Keys: map[string]string{"transactionCheckMax": "1000"}},
 	{Name: "retry", start: retry},
 	{Name: "own-offsets", start: ownOffsets},
+	{Name: "late-restart", start: lateRestart},
 	{Name: "light-queue", start: lightQueue, Keys: lightKeys},
 	{Name: "broadcast", start: broadcast},
 	{Name: "rebalance", start: rebalance},
