@@ -42,6 +42,10 @@ func (b *Broker) newPositions(clientsFile, lossFile *table.File) *position.Track
 		AwaitOffsets: func() error { return b.replication.AwaitOffsets(context.Background()) },
 		IsMaster:     func() bool { return b.replication.AcceptsWrites() },
 		LogStart:     func() int64 { return b.store.Marks().Min },
+		ReadsFromSlave: func(name string, phyOffset int64) bool {
+			group, ok := b.groups.Get(name)
+			return ok && b.suggestedBrokerID(b.cfg.Load(), group, phyOffset) != 0
+		},
 		WakePulls: func(topic string, queueID int32) {
 			b.parked.Recheck(longpoll.Key{Topic: topic, QueueID: queueID}, math.MaxInt64)
 		},

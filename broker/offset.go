@@ -11,6 +11,7 @@ package broker
 import (
 	"context"
 
+	"rocketd/broker/meta"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -77,25 +78,51 @@ func (b *Broker) updateConsumerOffset(_ context.Context, c *remoting.Call, req *
 	if req.QueueID < 0 || req.QueueID >= maxTopicQueues {
 		return resp, protocol.Errorf(protocol.InvalidParameter, "QueueId %d is illegal, topic is %s", req.QueueID, req.Topic)
 	}
-	offset := b.committable(req.Topic, req.CommitOffset)
-	_, fromSlave := c.Request().Field(protocol.ExtPassedOn)
-	switch _, replace := c.Request().Field(rpc.ExtReplaceReset); {
-	case fromSlave && b.positions.RecentlyMoved(req.ConsumerGroup, req.Topic, req.QueueID): // it may predate the move
-		c.SetStatus(protocol.Success, rpc.CommitIgnoredRemark)
-		return resp, nil
-	case replace:
-		b.commitForAdmin(req.ConsumerGroup, req.Topic, req.QueueID, offset)
-	case !b.offsets.Outdated(req.ConsumerGroup, req.Topic, req.QueueID, req.CommitOffset) &&
-		!b.offsets.PredatesMove(req.ConsumerGroup, req.Topic, req.QueueID, req.CommitOffset):
-		b.offsets.Commit(req.ConsumerGroup, req.Topic, req.QueueID, offset)
-	case b.reportsCommitResult(c, req):
-		return resp, protocol.Errorf(protocol.SystemError, "%s: %v", rpc.CommitIgnoredRemark, rpc.ErrCommitIgnored)
-	default:
-		c.SetStatus(protocol.Success, rpc.CommitIgnoredRemark)
-		return resp, nil
+	if _, replace := c.Request().Field(rpc.ExtReplaceReset); replace {
+		b.commitForAdmin(req.ConsumerGroup, req.Topic, req.QueueID, b.committable(req.Topic, req.CommitOffset))
+	} else if err := b.commitUnlessStale(c, req); err != nil {
+		return resp, err
 	}
 	b.lite.Arrive(req.Topic)
 	return resp, nil
+}
+
+// commitUnlessStale commits an offset that predates no reset, rewind or loss of messages.
+func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsumerOffsetHeader) error {
+	group, topic, queueID := req.ConsumerGroup, req.Topic, req.QueueID
+	seen, offReader := c.Note.(meta.Seen)
+	if !offReader {
+		seen = b.offsets.See(group, topic, queueID)
+	}
+	_, fromSlave := c.Request().Field(protocol.ExtPassedOn)
+	if fromSlave && b.positions.RecentlyMoved(group, topic, queueID) || // it may predate the move
+		b.offsets.Outdated(group, topic, queueID, req.CommitOffset) || b.offsets.PredatesMove(group, topic, queueID, req.CommitOffset) {
+		return b.ignoreCommit(c, req)
+	}
+	offset := b.committable(topic, req.CommitOffset)
+	if b.positions.LimitsCommits(group, topic, queueID, fromSlave || c.Request().IsOneway() || b.isGroupMember(c, group)) {
+		if c.Inline() {
+			c.Note = seen
+			return remoting.OffReader
+		}
+		if limit, limited := b.positions.CommitLimit(group, topic, queueID); limited && offset > limit {
+			if err := b.ignoreCommit(c, req); err != nil {
+				return err
+			}
+			offset = limit // the consumer has processed the messages that were not lost
+		}
+	}
+	b.offsets.CommitSince(seen, group, topic, queueID, offset)
+	return nil
+}
+
+// ignoreCommit tells the client that the group did not get the requested offset.
+func (b *Broker) ignoreCommit(c *remoting.Call, req *protocol.UpdateConsumerOffsetHeader) error {
+	if b.reportsCommitResult(c, req) {
+		return protocol.Errorf(protocol.SystemError, "%s: %v", rpc.CommitIgnoredRemark, rpc.ErrCommitIgnored)
+	}
+	c.SetStatus(protocol.Success, rpc.CommitIgnoredRemark)
+	return nil
 }
 
 // reportsCommitResult reports whether a commit looks like that of a Java admin tool, which reads only the response code.

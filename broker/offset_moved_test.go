@@ -83,3 +83,34 @@ func TestAConsumerWithItsOwnOffsetsIsRewoundLongAfterAPromotion(t *testing.T) {
 		require.Equal(t, "3", next)
 	})
 }
+
+func TestAnOffsetFromBeforeALossIsNotCommitted(t *testing.T) {
+	for _, event := range []string{"slave reads", "restart"} {
+		t.Run(event, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := newSyncPair(t, func(c *Config) { c.SlaveReadEnable = event == "slave reads" })
+				w := dial(t, p.master, "10911")
+				require.Empty(t, w.movedTo(0))
+				require.Equal(t, "1", w.commitAndQuery("1"))
+				time.Sleep(15 * time.Second)
+				p.losePower(p.masterDisk)
+				p.send("T", 4)
+				if event == "restart" {
+					require.NoError(t, p.master.stop())
+					p.master = p.run(p.masterDisk, func(*Config) {})
+				}
+				require.Equal(t, "3", dial(t, p.master, "10911").commitAndQuery("5"))
+
+				time.Sleep(3 * time.Minute)
+				w = dial(t, p.master, "10911")
+				require.Equal(t, "3", w.commitAndQuery("5"))
+				resp := w.call(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=5 bname="+p.master.cfg.Load().BrokerName, "")
+				require.EqualValues(t, protocol.SystemError, resp.Code, "the Java mqadmin must not report success")
+				require.Equal(t, "6", w.commitAndQuery("6 rocketdReplaceReset=true"))
+				require.Equal(t, "3", w.commitAndQuery("3"))
+				require.Empty(t, w.movedTo(3))
+				require.Equal(t, "5", w.commitAndQuery("5"))
+			})
+		})
+	}
+}

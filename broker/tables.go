@@ -161,8 +161,8 @@ func (b *Broker) repairOffsets() error {
 			return end
 		}
 		lowered, example := b.offsets.Lower(ends)
-		// With slaveReadEnable, consumers may have read on from a slave that had the lost messages, so their commits are
-		// accepted.
+		// With slaveReadEnable, consumers may have read on from a slave that had the lost messages, so only the table of
+		// losses limits their commits.
 		if promoted || !b.cfg.Load().SlaveReadEnable {
 			b.offsets.SendBack(ends)
 		}

@@ -56,6 +56,9 @@ type Deps struct {
 	LogStart     func() int64                      // the minimum offset of the commit log
 	AwaitOffsets func() error                      // waits until Offsets is saved and replicated
 	WakePulls    func(topic string, queueID int32) // wakes the long-polling pulls of a queue
+
+	// ReadsFromSlave reports whether a group is sent to a slave for the message at a commit log offset.
+	ReadsFromSlave func(group string, phyOffset int64) bool
 }
 
 // Tracker holds the start offsets and the broadcast offsets of one Broker. It is safe for concurrent use.

@@ -191,3 +191,24 @@ func TestAnUnknownPushConsumerKeepsItsBufferWhenItIsRewound(t *testing.T) {
 	h := &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: 4, SysFlag: protocol.PullFlagSuspend}
 	require.Equal(t, "retry 2", outcome(tracker.TakeReset(1, h)))
 }
+
+func TestWhoseCommitsALossLimits(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	tracker.deps.ReadsFromSlave = func(group string, _ int64) bool { return group == "lagging" }
+	limited := func(fromConsumer bool) (groups []string) {
+		for _, group := range []string{"known", "lagging", "new"} {
+			if tracker.LimitsCommits(group, "T", 0, fromConsumer) {
+				groups = append(groups, group)
+			}
+		}
+		return groups
+	}
+	tracker.deps.Offsets.CommitPull("known", "T", 0, 1)
+	tracker.deps.Offsets.CommitPull("lagging", "T", 0, 1)
+	require.Empty(t, limited(true))
+	tracker.MessagesLost(200, true)
+	require.Equal(t, []string{"known", "lagging", "new"}, limited(true))
+	require.Equal(t, []string{"known", "lagging"}, limited(false))
+	tracker.loss.expire(0, reconnectTime)
+	require.Equal(t, []string{"known"}, limited(true))
+}
