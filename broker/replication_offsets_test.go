@@ -171,6 +171,36 @@ func TestAMasterStoresNoMessageUntilItsRewindsAreSaved(t *testing.T) {
 	})
 }
 
+func TestUnsavedRewindsSurviveARestart(t *testing.T) {
+	for _, event := range []string{"power loss", "promotion"} {
+		t.Run(event, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := newSyncPair(t, nil)
+				time.Sleep(15 * time.Second)
+				disk := p.slaveDisk
+				if event == "power loss" {
+					disk = p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
+				}
+				require.NoError(t, p.master.stop())
+				require.NoError(t, p.slave.stop())
+				disk.SetFault(func(op vfs.Op) error {
+					if op.Changes() && strings.Contains(op.Name, "rewinds.json") {
+						return syscall.EIO
+					}
+					return nil
+				})
+				p.master = p.run(disk, func(*Config) {})
+				time.Sleep(10 * time.Second)
+				require.ErrorIs(t, p.master.stop(), syscall.EIO)
+				disk.SetFault(nil)
+				p.master = p.run(disk, func(*Config) {})
+				p.send("T", 3)
+				require.Equal(t, "3", dial(t, p.master, "10911").movedTo(5))
+			})
+		})
+	}
+}
+
 func TestAResetIsRepeatedIfItsResponseMayBeLost(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newSyncPair(t, nil)

@@ -124,7 +124,7 @@ func (b *Broker) open() error {
 		OnArrive: b.onArrival,
 		OnFlush:  b.replication.OnFlush,
 
-		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore,
+		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, RepairsUnsaved: b.replication.RepairsUnsaved,
 
 		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot,
 	})

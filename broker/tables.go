@@ -216,6 +216,11 @@ func (b *Broker) flushBeforeProgress() error {
 	if err := b.checkMounted(); err != nil {
 		return err
 	}
+	if b.replication.RepairsUnsaved() { // once the offsets are saved, the next start no longer detects a promotion
+		if err := b.positions.LossTable().Save(); err != nil {
+			return err
+		}
+	}
 	if err := b.pops.Buffer().Save(); err != nil {
 		return err
 	}

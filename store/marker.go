@@ -8,6 +8,7 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,7 +17,9 @@ import (
 	"io/fs"
 	"path"
 	"sync"
+	"time"
 
+	"rocketd/internal/run"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -285,6 +288,18 @@ func (s *Store) markRunning() {
 	s.ran.Store(true)
 	// If this write fails, the next checkpoint repeats it. Reporting a loss twice is harmless.
 	_ = s.marker.update(func(m *markerState) { m.unreported = losses{} })
+}
+
+// markRunningAfterRepairs calls markRunning once the Broker has saved its corrections, and returns when ctx ends.
+func (s *Store) markRunningAfterRepairs(ctx context.Context) error {
+	for s.deps.RepairsUnsaved() && ctx.Err() == nil {
+		run.Sleep(ctx, s.deps.Clock, time.Second)
+	}
+	if !s.deps.RepairsUnsaved() {
+		s.markRunning()
+	}
+	<-ctx.Done()
+	return nil
 }
 
 // markClean records a clean shutdown, after which the next start only compares the commit log's last bytes. If the

@@ -63,6 +63,9 @@ type Deps struct {
 	// HasWaitingBefore reports whether a delayed or scheduled message before a commit log offset is not delivered yet.
 	// Retention keeps its file unless the disk is nearly full. It may be nil.
 	HasWaitingBefore func(phyOffset int64) bool
+	// RepairsUnsaved reports whether the caller has yet to save what it corrected because of Crashed or Continued. Until
+	// then their results persist across Opens, even after Run. It may be nil.
+	RepairsUnsaved func() bool
 }
 
 // Arrival describes a message that has just become readable.
@@ -275,8 +278,12 @@ func (s *Store) release() {
 // Run runs the dispatcher, the flushers and retention until ctx ends. Then it dispatches and flushes everything
 // appended so far, and returns nil if that succeeds.
 func (s *Store) Run(ctx context.Context) error {
-	s.markRunning()
 	g := run.NewGroup(ctx)
+	if s.deps.RepairsUnsaved != nil && s.deps.RepairsUnsaved() {
+		g.Go(0, "store.marker", s.markRunningAfterRepairs)
+	} else {
+		s.markRunning()
+	}
 	g.Go(0, "store.housekeeper", s.runRetention)
 	g.Go(0, "store.preparer", s.runPreparer)
 	g.Go(0, "store.prefaulter", s.runPrefaulter)

@@ -15,7 +15,11 @@ import (
 
 const repairRetryInterval = time.Second
 
+// RepairsUnsaved reports whether a static master has yet to save its corrections.
+func (m *Manager) RepairsUnsaved() bool { return m.repairsUnsaved.Load() }
+
 func (r staticMaster) repair() {
+	r.repairsUnsaved.Store(true)
 	r.repairsUnsaved.Store(r.RepairOffsets() != nil) // RepairOffsets has logged the error
 }
 
