@@ -58,6 +58,8 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		pair    = history.Settings{Mode: history.SyncPair}
 		elected = history.Settings{Mode: history.Elected}
 		skewed  = history.Settings{Mode: history.Elected, ClockSkew: 2 * time.Second}
+		acting  = history.Settings{Mode: history.ActingMaster}
+		latest  = history.Subscription{Since: 2 * time.Second}
 		pull    = history.Subscription{}
 		pop     = history.Subscription{Pop: true}
 		ordered = history.Subscription{Pop: true, Ordered: true}
@@ -86,6 +88,12 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"elected", elected, pull, "1 send m; 2 !power-loss", Lost},
 		{"slave has it", pair, pull, "1 send m; 2 !power-loss", Lost},
 		{"both replicas", pair, pull, "1 send m; 2 !power-loss; 2 !power-loss role=slave", ""},
+		{"slave unreachable briefly", pair, pull, "1 send m; 2 !power-loss; 2 !network for=15", Lost},
+		{"slave unreachable for long", pair, pull, "1 send m; 2 !power-loss; 2 !network for=40", ""},
+		{"forwarded retry", acting, pull, "1 send m; 2 send-back m; 3 !kill for=9; 8 !power-loss broker=b; 20 stored m", ""},
+		{"retry not forwarded", acting, pull, "1 send m; 2 send-back m; 8 !power-loss broker=b; 20 stored m", Skipped},
+		{"start offset", async, latest, "3 send m; 4 !promotion; 9 stored m", Skipped},
+		{"start offset during a partition", async, latest, "1 !network for=3; 3 send m; 4 !promotion; 9 stored m", ""},
 		{"asynchronous promotion", async, pull, "1 send m; 2 !promotion", ""},
 		{"synchronous promotion", pair, pull, "1 send m; 2 !promotion", Lost},
 		{"skipped after a loss", single, pull, "1 send m; 2 !power-loss; 4 send n; 9 stored n", Skipped},

@@ -67,6 +67,7 @@ func Start(env Env, names []string) (*Clients, error) {
 			return nil, l.err
 		}
 	}
+	time.Sleep(time.Second) // the new topics reach all NameServers
 	close(c.started)
 	return c, nil
 }
