@@ -109,7 +109,7 @@ func (b *Broker) loadTables(ctx context.Context) error {
 		}
 	}
 	if b.replication.MayFollowMaster() || b.store.UsedByJava() {
-		b.positions.ForgetLosses()
+		b.positions.ForgetLosses(!b.replication.AcceptsWrites() && !b.store.UsedByJava())
 	}
 	b.copyOffsetsForDowngrade()
 	b.onLightQueuesDeleted(b.store.ReplayedLightDeletions())

@@ -36,6 +36,8 @@ type lossFile struct {
 	LogEnds []int64      `json:"logEnds"`
 	Recent  bool         `json:"recent"`
 	Readers []lossReader `json:"readers"`
+
+	OfMaster bool `json:"ofMaster,omitempty"` // this is a slave's copy
 }
 
 type lossReader struct {
@@ -62,6 +64,8 @@ type loss struct {
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 
 	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
+
+	ofMaster lossFile // on a slave; see lossfollow.go
 }
 
 func newLoss(f *table.File) *loss {
@@ -87,7 +91,7 @@ func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	if l.logEnds = append(l.logEnds, logEnd); len(l.logEnds) > maxLosses {
 		l.logEnds = slices.Delete(l.logEnds, 1, 2)
 	}
-	l.count, l.recent = l.count+1, true
+	l.count, l.recent, l.ofMaster = l.count+1, true, lossFile{}
 	l.lostTail.Store(true)
 	l.persistent.Store(persistent)
 	l.changed()
@@ -100,11 +104,14 @@ func (t *Tracker) MayBeReused(phyOffset int64) bool {
 	return len(t.loss.logEnds) > 0 && phyOffset >= t.loss.logEnds[0]
 }
 
-// ForgetLosses drops the saved losses, because another Broker may serve the consumers or has done so.
-func (t *Tracker) ForgetLosses() {
+// ForgetLosses drops the saved losses, because another Broker may serve the consumers or has done so. A static slave
+// keeps its copy of the master's table.
+func (t *Tracker) ForgetLosses(keepCopy bool) {
 	t.loss.mu.Lock()
 	defer t.loss.mu.Unlock()
-	t.loss.reset()
+	if t.loss.reset(); !keepCopy {
+		t.loss.ofMaster = lossFile{}
+	}
 }
 
 // reset forgets all losses. Like changed and isFull, it requires mu.
@@ -214,6 +221,9 @@ func (l *loss) read(text []byte) error {
 		return err
 	}
 	l.count, l.logEnds, l.recent = content.Count, content.LogEnds, content.Recent
+	if content.OfMaster {
+		l.ofMaster = content
+	}
 	for _, r := range content.Readers {
 		key := queueReader{r.Reader, r.Topic, r.QueueID}
 		if l.seen[key] = r.Seen; len(r.Replay) == 2 {
@@ -225,9 +235,10 @@ func (l *loss) read(text []byte) error {
 	return nil
 }
 
-func (l *loss) print(w *bufio.Writer) error {
-	var content lossFile
+func (l *loss) content() lossFile {
 	l.mu.Lock()
+	defer l.mu.Unlock()
+	content := l.ofMaster
 	if l.persistent.Load() {
 		content = lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent}
 		for r, seen := range l.seen {
@@ -238,8 +249,11 @@ func (l *loss) print(w *bufio.Writer) error {
 			content.Readers = append(content.Readers, entry)
 		}
 	}
-	l.mu.Unlock()
-	text, err := fastjson.Marshal(content)
+	return content
+}
+
+func (l *loss) print(w *bufio.Writer) error {
+	text, err := fastjson.Marshal(l.content())
 	if err == nil {
 		_, err = w.Write(text)
 	}

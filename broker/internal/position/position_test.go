@@ -212,3 +212,29 @@ func TestWhoseCommitsALossLimits(t *testing.T) {
 	tracker.loss.expire(0, reconnectTime)
 	require.Equal(t, []string{"known"}, limited(true))
 }
+
+func TestAPromotedSlaveRewindsTheGroupsThatItsMasterHasNot(t *testing.T) {
+	pull := func(tracker *Tracker, group string, offset int64) string {
+		return outcome(tracker.TakeReset(1, &protocol.PullHeader{ConsumerGroup: group, Topic: "T", QueueOffset: offset}))
+	}
+	master, _, _ := newTracker(t)
+	master.MessagesLost(200, true)
+	require.Equal(t, "served", pull(master, "current", 2))
+	snapshot, err := master.SnapshotLosses()
+	require.NoError(t, err)
+
+	slave, store, _ := newTracker(t)
+	restart := func() {
+		require.NoError(t, slave.LossTable().Save())
+		slave = New(slave.deps)
+		slave.Open(store)
+		require.NoError(t, slave.LossTable().Load())
+	}
+	require.NoError(t, slave.FollowLosses(snapshot, 0))
+	restart()
+	slave.ForgetLosses(true)
+	restart()
+	slave.MessagesLost(500, true)
+	require.Equal(t, "served", pull(slave, "current", 4))
+	require.Equal(t, "moved 2", pull(slave, "stale", 4))
+}

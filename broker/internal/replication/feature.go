@@ -69,7 +69,7 @@ type Progress struct {
 	Commit func(flushed int64)
 }
 
-// Leases are what consumers hold exclusively for a limited time (leases.go). Snapshot and Apply are required.
+// Leases are the short-lived state of consumers, such as their locks (leases.go). Snapshot and Apply are required.
 type Leases struct {
 	// Snapshot returns the leases as a JSON object, or nil if there are none.
 	Snapshot func() ([]byte, error)
