@@ -24,11 +24,16 @@ func (f *fault) powerLoss() {
 	f.reboot()
 }
 
-// reboot starts the host after a power loss. Sometimes its network comes up later than its server.
+// reboot starts the host after a power loss. Sometimes its network comes up late, or another replica is restarting.
 func (f *fault) reboot() {
-	if f.host.downFor(f.duration); f.oneIn(4) {
+	f.host.downFor(f.duration)
+	switch other := plan.Pick(f.rand, f.group.replicas...); {
+	case f.oneIn(4):
 		defer f.host.cutOff("everything", func(netip.Addr) bool { return true })()
 		f.sleep(f.delay(2000, 12000))
+	case other != f.host && f.oneIn(2):
+		other.crash(history.Kill, "")
+		other.downFor(f.delay(5000))
 	}
 }
 

@@ -123,6 +123,10 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	light := workloadNames(p.Mode, false)
 	heavy := slices.DeleteFunc(workloadNames(p.Mode, true), func(name string) bool { return slices.Contains(light, name) })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 4, 5, 8))
+	// These keep the most state beside the commit log, so they run more often than the others.
+	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); len(p.Workloads) > 1 && !slices.Contains(p.Workloads, name) {
+		p.Workloads[0] = name
+	}
 	if r.IntN(16) == 0 {
 		p.Workloads = append(p.Workloads, subset(r, heavy, 1)...)
 	}
