@@ -377,10 +377,8 @@ func (l *timerLog) truncate(tail int64) error {
 			if tail == base+l.fileSize {
 				return nil
 			}
-			if err := f.Truncate(tail - base); err != nil {
-				return err
-			}
-			if err := f.Truncate(l.fileSize); err != nil {
+			// The file keeps its size: after a crash, openTimerLog would take a shorter one for the size of all files.
+			if err := f.Zero(tail-base, base+l.fileSize-tail); err != nil {
 				return err
 			}
 			return f.Sync()

@@ -183,3 +183,20 @@ func syncFrom(l *timerLog, pos int64) error {
 	}
 	return syncLogFiles(files)
 }
+
+// The first file's size is that of all files, so it must not change even for a moment.
+func TestAKillDuringATruncationKeepsTheFileSize(t *testing.T) {
+	disk := vfs.NewMem()
+	l := newFilledLog(t, disk, 8)
+	require.NoError(t, l.deleteBefore(l.fileSize))
+	kills := 0
+	disk.SetFault(func(vfs.Op) error {
+		kills++
+		reopened, err := openTimerLog(disk.Clone(), l.dir, l.fileSize)
+		require.NoError(t, err)
+		require.Equal(t, l.fileSize, reopened.fileSize)
+		return nil
+	})
+	require.NoError(t, l.truncate(l.fileSize+3*entryBytes))
+	require.Positive(t, kills)
+}
