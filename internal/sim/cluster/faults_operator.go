@@ -132,6 +132,7 @@ func (f *fault) rejoin(h *host) {
 
 func (f *fault) restoreDisk() {
 	h, backup := f.redundantHost(), newDisk()
+	wasMaster := h == f.group.master
 	h.stop()
 	backup.files = h.disk.files.Clone()
 	if err := vfs.RemoveAll(backup.files, storeDir+"/election"); err != nil {
@@ -140,7 +141,10 @@ func (f *fault) restoreDisk() {
 	h.start()
 	if f.sleep(f.delay(20000)); f.settle() {
 		f.swapDisk(h, backup, "a backup")
+		// The next master may lack the backup's last records, and without election/ the Broker does not know where to truncate.
+		f.group.mayDiverge = wasMaster
 		f.rejoin(h)
+		f.group.mayDiverge = false
 	}
 }
 
