@@ -105,7 +105,7 @@ func TestAnOffsetFromBeforeALossIsNotCommitted(t *testing.T) {
 				w = dial(t, p.master, "10911")
 				require.Equal(t, "3", w.commitAndQuery("5"))
 				resp := w.call(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=5 bname="+p.master.cfg.Load().BrokerName, "")
-				require.EqualValues(t, protocol.SystemError, resp.Code, "the Java mqadmin must not report success")
+				require.Equal(t, protocol.SystemError, resp.Code, "the Java mqadmin must not report success")
 				require.Equal(t, "6", w.commitAndQuery("6 rocketdReplaceReset=true"))
 				require.Equal(t, "3", w.commitAndQuery("3"))
 				require.Empty(t, w.movedTo(3))
