@@ -5,6 +5,7 @@
 package vfs
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -169,13 +170,15 @@ func writeZeros(f *os.File, off, n int64, keep bool) error {
 	buf := make([]byte, 64<<10)
 	for n > 0 {
 		p := buf[:min(n, int64(len(buf)))]
-		clear(p)
-		if keep {
-			if _, err := f.ReadAt(p, off); err != nil {
-				return err
-			}
+		_, err := f.ReadAt(p, off)
+		switch {
+		case keep && err == nil:
+			_, err = f.WriteAt(p, off)
+		case !keep && (err != nil || bytes.Count(p, []byte{0}) < len(p)): // writing to a hole would need disk space
+			clear(p)
+			_, err = f.WriteAt(p, off)
 		}
-		if _, err := f.WriteAt(p, off); err != nil {
+		if err != nil {
 			return err
 		}
 		off, n = off+int64(len(p)), n-int64(len(p))
