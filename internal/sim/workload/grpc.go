@@ -6,7 +6,9 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"time"
 
@@ -125,21 +127,34 @@ func (g *grpcClient) receive(broker string) {
 		InvisibleDuration: durationpb.New(grpcInvisible), LongPollingTimeout: durationpb.New(suspend),
 		MessageQueue:     &v2.MessageQueue{Topic: g.resource, Id: -1, Broker: &v2.Broker{Name: broker}},
 		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}})
-	for err == nil {
-		var r *v2.ReceiveMessageResponse
-		if r, err = stream.Recv(); r.GetMessage() == nil {
-			continue
-		}
-		properties := r.GetMessage().GetSystemProperties()
+	if err != nil {
+		return
+	}
+	for _, m := range readBatch(stream) {
+		properties := m.GetSystemProperties()
 		handle, malformed := protocol.ParsePopReceipt(properties.GetReceiptHandle())
 		must(malformed)
-		op := history.Op{Kind: history.Deliver, Subject: subjectOf(r.GetMessage().GetBody()), Group: g.topic, Offset: handle.Offset,
+		op := history.Op{Kind: history.Deliver, Subject: subjectOf(m.GetBody()), Group: g.topic, Offset: handle.Offset,
 			Queue: history.Queue{Broker: handle.BrokerName, Topic: g.topic, ID: handle.QueueID}, Lease: grpcInvisible, Receipt: int(g.serial.Add(1))}
 		if handle.Retry != protocol.PopFromTopic {
 			op.Queue.Topic = message.PopRetryTopic(g.topic, g.topic)
 		}
 		if g.observe(op, request); !g.misbehaves(5) {
 			go g.acknowledge(op, properties)
+		}
+	}
+}
+
+// readBatch returns the messages of a stream that has ended without an error. A SimpleConsumer discards those of any other.
+func readBatch(stream v2.MessagingService_ReceiveMessageClient) (batch []*v2.Message) {
+	for {
+		switch r, err := stream.Recv(); {
+		case errors.Is(err, io.EOF):
+			return batch
+		case err != nil, r.GetStatus() != nil && r.GetStatus().GetCode() != v2.Code_OK:
+			return nil
+		case r.GetMessage() != nil:
+			batch = append(batch, r.GetMessage())
 		}
 	}
 }

@@ -58,14 +58,16 @@ func (t *transactions) run(c *client) {
 	}
 }
 
-// end reports the decision, if there is one. The official clients ignore the result, which only timelines show.
+// end reports the decision, or that there is none yet. The official clients ignore the result, which only timelines show.
 func (t *transactions) end(c *client, addr string, h *protocol.EndTransactionHeader) {
 	value, _ := t.decided.Load(h.MsgID)
 	d, ok := value.(decision)
+	h.Topic, h.ProducerGroup, h.CommitOrRollback = c.topic, c.topic, protocol.TransactionRollback
 	if !ok {
+		h.CommitOrRollback = protocol.TransactionUnknown
+		c.call(addr, protocol.NewRequest(protocol.EndTransaction, h))
 		return
 	}
-	h.Topic, h.ProducerGroup, h.CommitOrRollback = c.topic, c.topic, protocol.TransactionRollback
 	if d.commit {
 		h.CommitOrRollback = protocol.TransactionCommit
 	}
