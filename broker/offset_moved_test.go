@@ -48,7 +48,9 @@ func TestAStaleCommitDoesNotUndoAMove(t *testing.T) {
 				w.call(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=1"), "")
 				require.Equal(t, "0", w.commitAndQuery("3"))
 				require.Equal(t, "1", w.commitAndQuery("1"))
-				require.Equal(t, "3", w.commitAndQuery("3"), "the consumer has adopted the move")
+				require.Equal(t, "1", w.commitAndQuery("3"), "both commits may come from a buffer that predates the move")
+				w.call(protocol.PullMessage, pullFields("T", 1, "maxMsgNums=2"), "")
+				require.Equal(t, "3", w.commitAndQuery("3"))
 			})
 		})
 	}

@@ -232,7 +232,9 @@ func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen 
 		return
 	}
 	s.stored.set(key, queueID, offset)
-	o.endMove(s, key, queueID)
+	if seen == nil || !s.mayBeBuffered(key, queueID, offset) {
+		o.endMove(s, key, queueID)
+	}
 	if o.slaveMode.Load() {
 		setIndexed(&o.keys, s.local, key, queueID, offset)
 	}

@@ -98,7 +98,7 @@ func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.Pull
 	}
 	if !t.loss.isCurrent(r) {
 		logEnd, _, lost := t.loss.firstUnseen(r)
-		if !lost && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
+		if !lost && t.loss.emptyStore.Load() && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
 			return 0, protocol.PullOffsetMoved
 		}
 		if lost {

@@ -52,7 +52,7 @@ type lossReader struct {
 // loss tracks which consumers must be rewound after the commit log has lost its tail.
 type loss struct {
 	*table.Kept
-	lostTail   atomic.Bool // logEnds is not empty
+	lostTail   atomic.Bool // there are logEnds or unfinished replays
 	persistent atomic.Bool // the losses are saved, and apply to clustering groups too
 	emptyStore atomic.Bool // the store was empty at startup, so everything may have been lost
 
@@ -147,8 +147,9 @@ func (l *loss) expire(logStart int64, uptime time.Duration) {
 		l.logEnds = l.logEnds[1:]
 	}
 	if l.active() && len(l.logEnds) == 0 && logStart > 0 {
-		l.emptyStore.Store(false)
-		l.reset()
+		if l.emptyStore.Store(false); !l.hasReplays() { // a quiet queue may not have reused all lost offsets yet
+			l.reset()
+		}
 	}
 }
 
@@ -217,7 +218,7 @@ func (l *loss) firstUnseen(r queueReader) (logEnd int64, recent, lost bool) {
 
 func (l *loss) read(text []byte) error {
 	var content lossFile
-	if err := fastjson.Unmarshal(text, &content); err != nil || len(content.LogEnds) == 0 {
+	if err := fastjson.Unmarshal(text, &content); err != nil || len(content.LogEnds)+len(content.Readers) == 0 {
 		return err
 	}
 	l.count, l.logEnds, l.recent = content.Count, content.LogEnds, content.Recent

@@ -238,3 +238,21 @@ func TestAPromotedSlaveRewindsTheGroupsThatItsMasterHasNot(t *testing.T) {
 	require.Equal(t, "served", pull(slave, "current", 4))
 	require.Equal(t, "moved 2", pull(slave, "stale", 4))
 }
+
+func TestABroadcastReplayOutlastsRetention(t *testing.T) {
+	tracker, store, _ := newTracker(t)
+	pull := func(peerID uint64, offset int64) string {
+		tracker.join(peerID, protocol.Broadcasting)
+		return outcome(tracker.TakeReset(peerID, &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset}))
+	}
+	tracker.MessagesLost(200, true)
+	require.Equal(t, []string{"retry 2", "served"}, []string{pull(1, 4), pull(1, 2)})
+	tracker.loss.expire(300, reconnectTime)
+	require.NoError(t, tracker.LossTable().Save())
+
+	tracker = New(tracker.deps)
+	tracker.Open(store)
+	require.NoError(t, tracker.LossTable().Load())
+	require.Equal(t, "retry 2", pull(1, 4), "the consumer has restarted at its stored offset")
+	require.Equal(t, "served", pull(2, 4))
+}

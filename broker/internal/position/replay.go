@@ -45,6 +45,18 @@ func (l *loss) setReplay(r queueReader, from, to int64) {
 	}
 }
 
+// hasReplays reports whether a replay is unfinished. It requires mu.
+func (l *loss) hasReplays() bool {
+	for _, members := range l.replays {
+		for _, p := range members {
+			if p.from < p.to {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // beginReplay records that r must read a range again, and returns where it starts.
 func (l *loss) beginReplay(r queueReader, from, to int64) int64 {
 	l.mu.Lock()
