@@ -7,7 +7,7 @@ package wire
 import "rocketd/protocol"
 
 var replicaRows = []*family{
-	{code: protocol.GetAllConsumerOffset, to: toBroker, own: `offsetTable$`, varies: `counter|timestamp|stateVersion`, hidden: `pullOffsetTable|groupTopicMap|poppedFrom|popsBefore|resets`},
+	{code: protocol.GetAllConsumerOffset, to: toBroker, own: `offsetTable$`, varies: `counter|timestamp|stateVersion`, hidden: `pullOffsetTable|groupTopicMap|poppedFrom|popsBefore|resets|movedFrom`},
 	{code: protocol.GetAllDelayOffset, to: toBroker, hidden: `offsetTable\.`, varies: `counter|timestamp|stateVersion`},
 	{code: protocol.GetTimerCheckPoint, to: toBroker, varies: `^body`},
 	{code: protocol.GetTimerMetrics, to: toBroker, hidden: `timingCount\.`, varies: `counter|timestamp|stateVersion`},
