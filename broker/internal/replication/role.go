@@ -88,11 +88,15 @@ func (r staticRole) hasStaleMetadata(slave *ha.Replica) bool {
 // awaitVersion waits until enough slaves have a metadata version. Slaves that report no version are not waited for.
 func (r staticRole) awaitVersion(ctx context.Context, version int64) error {
 	required, _ := r.RequiredReplicas()
+	awaited := 0 // the slaves of a stopping master. One may be promoted next, also if the shutdown has disconnected it
 	return r.awaitSlaves(ctx, func() (bool, []int64) {
-		if missing := r.connectedWithout(version); len(missing) > 0 && r.handover.begun() { // a slave may be promoted next
-			return false, missing
-		}
 		acked, lagging := r.versions.progress(version)
+		if len(lagging) > 0 && r.handover.begun() && len(r.ha.Slaves()) > 0 {
+			awaited = max(awaited, acked+len(lagging))
+		}
+		if acked < awaited {
+			return false, lagging
+		}
 		if _, closed, _ := r.versions.current(); closed && acked < len(r.ha.Slaves()) { // the shutdown drops the slaves' reports
 			return false, lagging
 		}
