@@ -146,6 +146,7 @@ func (s *offsetShard) clearLocal(key offsetKey, queueID int32) {
 // to pop, because the slave may lack the later checkpoints.
 func (o *Offsets) Introduce(master *Committed) {
 	o.introduced.Store(master)
+	o.notePops(master)
 	o.dropDeleted(master)
 	o.introducePulls(master)
 	for key, queues := range master.table {
@@ -172,6 +173,8 @@ func (o *Offsets) Introduce(master *Committed) {
 func (o *Offsets) Follow(master *Committed) {
 	newest := cmp.Or(o.introduced.Swap(nil), master)
 	o.popsBefore.Store(master.popsBefore)
+	o.followed.Store(true)
+	o.notePops(newest)
 	o.dropDeleted(master)
 	for i := range o.shards {
 		s := &o.shards[i]

@@ -91,3 +91,18 @@ func TestAnOlderSnapshotKeepsIntroducedOffsets(t *testing.T) {
 	_, kept := o.Query("g", "T", 0)
 	require.False(t, kept, "the master has deleted the group")
 }
+
+func TestASlaveRecoversItsMastersFirstPops(t *testing.T) {
+	o := NewOffsets(file(vfs.NewMem(), "consumerOffset.json"))
+	o.BeginFollowing()
+	older, newer := remoteOffsets(t, `{}`), remoteOffsets(t, `{"T@g":{0:2}}`)
+	newer.popsBefore = 500
+	o.Introduce(newer)
+	require.Zero(t, o.PopsBefore(), "a new slave cannot know whether a reset has followed the old pops")
+	o.Follow(older)
+	require.EqualValues(t, 1, o.PopsBefore())
+
+	o.Follow(older)
+	o.Introduce(newer)
+	require.EqualValues(t, 1, o.PopsBefore())
+}

@@ -51,6 +51,7 @@ type Offsets struct {
 	updates    atomic.Int64
 	startCount atomic.Int64 // number of start offsets in all shards
 	popsBefore atomic.Int64 // see pops.go
+	followed   atomic.Bool  // Follow has run
 
 	introduced atomic.Pointer[Committed] // the last snapshot passed to Introduce, until the next Follow
 

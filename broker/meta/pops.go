@@ -25,6 +25,14 @@ func (o *Offsets) SetPopsBefore(logEnd func() int64) {
 	o.popsBefore.Store(max(logEnd(), 1))
 }
 
+// notePops is for a snapshot that a slave has only introduced. If the one that it last followed had no pops, recovery must
+// replay all checkpoints.
+func (o *Offsets) notePops(introduced *Committed) {
+	if introduced.popsBefore > 0 && o.followed.Load() {
+		o.popsBefore.CompareAndSwap(0, 1)
+	}
+}
+
 // appendPopsBefore must be called before the offsets are printed.
 func (o *Offsets) appendPopsBefore(members []table.Member) []table.Member {
 	offset := o.PopsBefore()
