@@ -59,10 +59,12 @@ func (c *checker) checkCopies(m *message) {
 	}
 }
 
-// proxyRetries returns how many further replica groups have m because one did not respond to the Proxy during a fault. Like
-// a producer, the Proxy cannot know whether that one has stored the message.
+// proxyRetries returns how many further replica groups have m because one did not respond to the Proxy during a fault, or
+// timed out while it recovered. Like a producer, the Proxy cannot know whether that one has stored the message.
 func (c *checker) proxyRetries(m *message) int {
-	if m.send.Class != history.Proxied || !slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
+	const proxyTimeout = 3 * time.Second
+	timedOut := m.send.End-m.send.Start >= proxyTimeout && !c.healthy(m.send.Start, m.send.End)
+	if m.send.Class != history.Proxied || !timedOut && !slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
 		return overlaps(f, m.send.Start-aftermath, m.send.End)
 	}) {
 		return 0
