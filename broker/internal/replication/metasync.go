@@ -188,8 +188,10 @@ func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time)
 // pollSameMaster returns the master's metadata versions, and fails if the master has restarted during this HA connection.
 // After a power loss that connection seems open for some seconds, while the master may be back with an empty store.
 func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.MasterSettings, error) {
+	addr := s.masterAddr()
 	versions, err := s.pollVersion(ctx, protocol.SlaveSettings{})
-	if err == nil && s.leaveFormerMaster() {
+	// If the address has changed during the request, the response says nothing about the new one.
+	if err == nil && (addr != s.masterAddr() || s.leaveFormerMaster()) {
 		return versions, errors.New("the master has a new address, and this slave has not verified its commit log yet")
 	}
 	run, _, _ := strings.Cut(versions.Tables[protocol.GetAllTopicConfig], "-")
