@@ -70,6 +70,7 @@ var ours = map[string][]string{
 	"internal/faultydisk":  {"vfs"},
 	"internal/dirlock":     {"vfs"},
 	"internal/overlay":     {"vfs"},
+	"internal/rocksdb":     {"vfs"},
 	"internal":             {"internal"},
 	"conformance/bench":    {"compat", "protocol", "remoting", "store", "broker", "internal", "conformance", "cmd/mqtools/bench"},
 	"conformance":          {"compat", "protocol", "remoting", "certs", "store", "vfs", "broker", "namesrv", "admin", "conf", "internal", "conformance", "cmd/mqtools/bench"},
