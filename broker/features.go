@@ -14,6 +14,7 @@ import (
 	"rocketd/broker/delay"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/retrytopics"
+	"rocketd/broker/internal/unfinished"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -61,6 +62,14 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	}
 	if b.timer != nil {
 		features = append(features, timerFeature(b.timer, masterTimer))
+	}
+	imports, err := unfinished.Load(unfinished.Deps{
+		Store: b.store, Root: cfg.StorePathRootDir, Host: b.storeHost, HalfStored: b.transactions.Stored, WritePop: b.pops.Import, Clock: b.clock, Log: b.log,
+	})
+	if err != nil {
+		return err
+	} else if imports != nil {
+		features = append(features, replication.Feature{Name: "RocksDB import", Service: replication.Service{Master: imports.Run}})
 	}
 	b.replication.SetFeatures(features)
 	return nil

@@ -31,6 +31,7 @@ type copySearch struct {
 	log       Log
 	logEnd    int64 // end of the commit log at the timer's start; 0 disables the search
 	readBytes int64
+	byRocksDB bool // Java's RocksDB timer may have stored the copies, without TIMER_DEQUEUE_MS
 	queues    map[realQueue]*queueCopies
 	lastDueMs int64 // the latest due time of the copies in queues; 0 if there are none
 }
@@ -148,7 +149,7 @@ func (c *copySearch) read(q realQueue, after, sinceMs int64) map[copyKey][]int64
 		}
 		copies.fromMs = m.StoreTimestampMs
 		_, delivered := m.Property(message.PropTimerDequeueMs)
-		if key, ok := copyKeyOf(m); ok && delivered {
+		if key, ok := copyKeyOf(m); ok && (delivered || c.byRocksDB) {
 			if q.topic == message.TimerTopic {
 				key.roll = rollKey(m, rollTimes(m))
 			}

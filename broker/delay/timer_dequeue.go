@@ -152,7 +152,7 @@ func (t *Timer) fireEntry(s *openSlot, e *logEntry) error {
 	if isRecalled(m, s.recalled) || t.deliveredBySlave(m, e.dueMs()) {
 		return nil
 	}
-	if err := t.deliver(m, e.writeMs); err != nil {
+	if err := s.labelled.once(m, func() error { return t.deliver(m, e.writeMs) }); err != nil {
 		return err
 	}
 	t.wheel.delivered(s.startMs)
@@ -221,6 +221,9 @@ func (t *Timer) deliver(m *message.Message, enqueuedMs int64) error {
 	}
 	if t.copies.take(m) {
 		return nil
+	}
+	if hasRollLabel(out) {
+		out.RemoveProperty(propRollLabel)
 	}
 	out.SetProperty(message.PropTimerEnqueueMs, strconv.FormatInt(enqueuedMs, 10))
 	return t.put(out, m.PhyOffset)

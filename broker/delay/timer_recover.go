@@ -59,6 +59,9 @@ func (t *Timer) Open() error {
 			return err
 		}
 	}
+	if err := t.importRocksDB(); err != nil {
+		return err
+	}
 	t.enqueuedTo.Store(t.next)
 	t.setStartupBarrier()
 	t.inheritedEnd = t.log.Marks().Appended

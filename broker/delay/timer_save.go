@@ -35,6 +35,11 @@ func (t *Timer) saveWait(every time.Duration) time.Duration {
 
 // startSave takes a snapshot and starts writing it. No other save may be running.
 func (t *Timer) startSave(ctx context.Context) error {
+	return t.startSaveAfter(ctx, t.log.Marks().Appended)
+}
+
+// startSaveAfter is startSave for a state that depends on the commit log only up to commitLogEnd.
+func (t *Timer) startSaveAfter(ctx context.Context, commitLogEnd int64) error {
 	if err := t.entries.flush(); err != nil {
 		return err
 	}
@@ -44,7 +49,7 @@ func (t *Timer) startSave(ctx context.Context) error {
 	}
 	s := &snapshot{
 		state:        checkpoint{readMs: t.deliveredBeforeMs(), logPos: t.entries.tail, next: t.next, enqueuedPhy: t.enqueuedPhy, version: t.saved.version},
-		commitLogEnd: t.log.Marks().Appended, logFiles: files, slots: t.wheel.takeChanges(), done: make(chan error, 1),
+		commitLogEnd: commitLogEnd, logFiles: files, slots: t.wheel.takeChanges(), done: make(chan error, 1),
 		allRolled: t.unrolled.allRolled(),
 	}
 	if t.next < t.covered.Next {

@@ -44,6 +44,7 @@ type openSlot struct {
 	unloaded []span // spans whose messages are not in sorted yet, oldest first
 
 	sorted    dueHeap
+	labelled  labelledCopies
 	recalled  map[string]struct{} // TIMER_DEL_UNIQKEY of the recall messages in the slot
 	started   bool                // some messages are delivered; a restart would deliver them again
 	hasRolled bool                // a loaded message is a rolled copy, whose original may be in the slot too
@@ -175,7 +176,7 @@ func (t *Timer) loadSpan(s *openSlot) error {
 }
 
 // deliveryMs returns when the message of an entry is delivered: at its requested time if that is known and within the
-// slot, and otherwise at the end of the slot, which is never early. It also sets s.hasRolled.
+// slot, and otherwise at the end of the slot, which is never early. It also sets s.hasRolled and s.labelled.
 func (t *Timer) deliveryMs(e *logEntry, s *openSlot) int64 {
 	endMs := s.startMs + t.precisionMs
 	if e.magic&magicRoll != 0 || t.precisionMs > maxExactTickMs {
@@ -185,6 +186,7 @@ func (t *Timer) deliveryMs(e *logEntry, s *openSlot) int64 {
 	if err != nil {
 		return endMs // the delivery reports the error
 	}
+	s.labelled.load(m)
 	// The readers of a revive queue expect its POP checkpoints and acks in whole slots, in arrival order.
 	if isPopRecord(m) {
 		return endMs

@@ -18,6 +18,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/rocksdb/pending"
 	"rocketd/protocol/message"
 	"rocketd/store"
 )
@@ -95,6 +96,9 @@ type reviveQueue struct {
 	// early has the acks without a checkpoint, until the timer has caught up after the start; then it is nil. A promoted slave
 	// stores its buffered checkpoints while its timer is already delivering their acks.
 	early map[ID][]int64
+	// imported has the pending checkpoints that came from RocksDB. Each has one message, and lacks the start offset of
+	// its pop, by which acks refer to it.
+	imported map[ID]*Checkpoint
 }
 
 // NewService returns a Service. Nothing runs before Run.
@@ -155,6 +159,7 @@ func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
 		q.pending = q.pending[1:]
 		if q.byID[c.id()] == c {
 			delete(q.byID, c.id())
+			delete(q.imported, c.id())
 		}
 		s.Offsets.Commit(message.ReviveGroup, s.Topic, id, c.ReviveOffset)
 	}
@@ -201,11 +206,18 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 		c.ackAll(q.early[c.id()])
 		q.pending = append(q.pending, c)
 		q.byID[c.id()] = c
+		if m.Flag == pending.CheckpointFlag {
+			if q.imported == nil {
+				q.imported = map[ID]*Checkpoint{}
+			}
+			q.imported[c.id()] = c
+		}
 	case a != nil:
 		offsets := a.Offsets
 		if offsets == nil {
 			offsets = []int64{a.Offset}
 		}
+		q.ackImported(a.id(), offsets)
 		if c := q.byID[a.id()]; c != nil {
 			c.ackAll(offsets)
 		} else if q.early != nil { // otherwise the ack is too late, or its message was never popped
@@ -213,6 +225,14 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 		}
 	}
 	return nil
+}
+
+func (q *reviveQueue) ackImported(id ID, offsets []int64) {
+	for _, id.StartOffset = range offsets {
+		if c := q.imported[id]; c != nil {
+			c.ack(id.StartOffset)
+		}
+	}
 }
 
 // finish redelivers the unacknowledged messages of a checkpoint. After an error it must be retried before later

@@ -70,14 +70,14 @@ var ours = map[string][]string{
 	"internal/faultydisk":  {"vfs"},
 	"internal/dirlock":     {"vfs"},
 	"internal/overlay":     {"vfs"},
-	"internal/rocksdb":     {"vfs"},
+	"internal/rocksdb":     {"compat", "vfs", "internal/rocksdb"},
 	"internal":             {"internal"},
 	"conformance/bench":    {"compat", "protocol", "remoting", "store", "broker", "internal", "conformance", "cmd/mqtools/bench"},
 	"conformance":          {"compat", "protocol", "remoting", "certs", "store", "vfs", "broker", "namesrv", "admin", "conf", "internal", "conformance", "cmd/mqtools/bench"},
 }
 
 // everywhere may be imported by any of our packages.
-var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/hold"}
+var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/hold", "internal/rocksdb/pending"}
 
 // libraries that only the named folders may import.
 var libraries = map[string][]string{

@@ -12,6 +12,7 @@ import (
 	"rocketd/broker/delay"
 	"rocketd/broker/pop"
 	"rocketd/broker/stats"
+	"rocketd/internal/rocksdb/pending"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -33,6 +34,20 @@ func (s *Service) writePop(c *pop.Checkpoint, reviveQueue int32, next int64) err
 	s.count(&s.written, c.Group, c.Topic, checkpointRecord, putStatus(err))
 	if err == nil {
 		s.inflight.Begin(c)
+	}
+	return err
+}
+
+// Import stores the checkpoint of a pop that Java kept in RocksDB. The receipt handles of such pops name revive queue 0.
+func (s *Service) Import(p pending.Pop) error {
+	c := pop.Checkpoint{
+		Topic: p.Topic, Group: p.Group, QueueID: p.QueueID, BrokerName: s.BrokerName, StartOffset: p.Offset, Diffs: []int32{0}, Count: 1,
+		PopTimeMs: p.PopTimeMs, InvisibleMs: s.clampInvisibleMs(p.InvisibleMs), Suspended: p.Suspended,
+	}
+	m, err := c.Message()
+	if err == nil {
+		m.Flag = pending.CheckpointFlag
+		_, err = s.writeRecord(m, 0)
 	}
 	return err
 }
