@@ -98,6 +98,9 @@ func (c *checker) close() {
 
 // run checks every kind of file. The commit log comes first, because the other files are compared with it.
 func (c *checker) run(more []func(CheckDir) error) error {
+	if err := checkConverted(c.fs, c.root); err != nil {
+		return err
+	}
 	if err := checkSupported(c.fs, &c.cfg); err != nil {
 		c.reportDamage(c.root, -1, "%v", err)
 	}

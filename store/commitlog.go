@@ -10,6 +10,7 @@ import (
 	"path"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -376,4 +377,26 @@ func (l *commitLog) close() {
 	for _, s := range segs {
 		s.unpin()
 	}
+}
+
+// nameAt returns the path of the segment that contains phyOffset, whether or not it exists.
+func (l *commitLog) nameAt(phyOffset int64) string {
+	for _, seg := range l.segments() {
+		if phyOffset >= seg.base && phyOffset < seg.base+seg.size {
+			return seg.name
+		}
+	}
+	return path.Join(l.paths.first(), segmentName(phyOffset-phyOffset%l.fileSize))
+}
+
+// missing describes the missing segments if end lies after the last existing one, and otherwise returns "".
+func (l *commitLog) missing(end int64) string {
+	segs := l.segments()
+	switch {
+	case len(segs) == 0:
+		return strings.Join(l.paths.all(), " and ") + " has no file of the commit log"
+	case end >= segs[len(segs)-1].base+segs[len(segs)-1].size:
+		return l.nameAt(end) + " is missing"
+	}
+	return ""
 }

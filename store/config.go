@@ -277,7 +277,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// rocksDBStoreType is accepted because the guides for lite topics set it. A directory with RocksDB files is rejected.
+// rocksDBStoreType is accepted because the guides for lite topics set it. Java's databases are converted to files.
 const rocksDBStoreType = "defaultRocksDB"
 
 // LightQueuesEnabled reports whether records go to the light message queues that they name.

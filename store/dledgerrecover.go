@@ -64,6 +64,7 @@ func (r *recovery) verifyJavaQueues() error {
 			return nil
 		}
 		r.requireFullScan(q.files.dir, "the consume queue points to a message that is no longer in the commit log; rebuilding it")
+		r.converted.QueuedTo = 0
 		return r.invalidateQueues()
 	})
 }

@@ -20,7 +20,7 @@ import (
 // written. That is known only until the recovery marker is rewritten.
 func (r *recovery) dropForeignLightSnapshot() error {
 	s := r.s
-	if exists, err := vfs.Exists(s.deps.FS, s.lightSnapshotPath()); err != nil || !exists || r.markerValid {
+	if exists, err := vfs.Exists(s.deps.FS, s.lightSnapshotPath()); err != nil || !exists || r.markerValid || r.converted.Light {
 		return err
 	}
 	return errors.Join(s.disk.Remove(s.lightSnapshotPath()), s.disk.SyncDir(s.root))

@@ -323,8 +323,12 @@ func (l *commitLog) tailSum(end int64) uint32 {
 		return 0
 	}
 	defer seg.unpin()
-	pos := end - seg.base
-	return crc32.Checksum(seg.data()[max(pos-4096, 0):pos], castagnoli)
+	return seg.tailSum(end)
+}
+
+func (s *segment) tailSum(end int64) uint32 {
+	pos := end - s.base
+	return crc32.Checksum(s.data()[max(pos-4096, 0):pos], castagnoli)
 }
 
 // untouched reports whether the commit log still ends as the marker recorded: with the same bytes, and no data after

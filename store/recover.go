@@ -14,10 +14,10 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"rocketd/internal/handover"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -45,6 +45,9 @@ type recovery struct {
 	progressMs atomic.Int64 // when recovery last logged how far it is; updated by several goroutines
 	ahead      readAhead
 
+	afterConversion bool
+	converted       handover.Recovery // zero unless afterConversion
+
 	indexFull error // the disk-full error that stopped indexing during the scan, or nil
 }
 
@@ -64,7 +67,7 @@ func (s *Store) load() error {
 	if r.recoveryPlan, err = r.planRecovery(aborted); err != nil {
 		return err
 	}
-	if err := r.checkLogPaths(); err != nil {
+	if err := errors.Join(r.checkLogPaths(), r.planConverted()); err != nil {
 		return err
 	}
 	if r.fullScanReason.file != "" {
@@ -73,6 +76,7 @@ func (s *Store) load() error {
 	if err := r.openQueues(); err != nil {
 		return err
 	}
+	queuesIntact := !r.fullScan()
 	if err := r.openIndex(); err != nil {
 		return err
 	}
@@ -82,7 +86,7 @@ func (s *Store) load() error {
 	if err := r.begin(abort); err != nil {
 		return err
 	}
-	intact := r.shutdown == shutdownClean && !r.fullScan()
+	intact := r.shutdown == shutdownClean && (!r.fullScan() || r.afterConversion && queuesIntact)
 	if err := r.run(); err != nil {
 		if r.logDamaged && !aborted && (r.list != nil || !r.invalidated) {
 			err = errors.Join(err, r.undo(abort))
@@ -98,6 +102,9 @@ func (s *Store) load() error {
 		if err := r.recoverLightQueues(intact); err != nil {
 			return err
 		}
+	}
+	if err := r.finishConverted(); err != nil {
+		return err
 	}
 	event := s.deps.Log.Info().Stringer("before", r.shutdown).Bool("listed", r.fromList).Int64("from", r.from)
 	if r.fullScan() && r.records > 0 { // do not report a full scan for an empty store
@@ -245,7 +252,9 @@ func (r *recovery) run() error {
 	if err := r.verifyJavaQueues(); err != nil {
 		return err
 	}
-	r.from = r.start(segs)
+	if r.from = r.start(segs); r.converted.Queues {
+		r.from = max(min(r.from, r.converted.QueuedTo), segs[0].base)
+	}
 	if r.from == segs[0].base {
 		r.requireFullScan("", "no later start offset is known to be safe")
 	}
@@ -341,7 +350,7 @@ func (r *recovery) start(segs []*segment) int64 {
 func (r *recovery) prepareRescan(base int64) error {
 	r.s.deps.Log.Warn().Int64("from", base).Msg("a consume queue is missing entries; reading the whole commit log to rebuild it")
 	r.requireFullScan("", "a consume queue is missing entries from before the scan's start offset")
-	r.from, r.records = base, 0
+	r.from, r.records, r.converted.QueuedTo = base, 0, 0
 	clear(r.ahead)
 	if err := r.invalidateQueues(); err != nil {
 		return err
@@ -434,28 +443,6 @@ func (r *recovery) unwritten(from, to int64) bool {
 		from = next
 	}
 	return false
-}
-
-// nameAt returns the path of the segment that contains phyOffset, whether or not it exists.
-func (l *commitLog) nameAt(phyOffset int64) string {
-	for _, seg := range l.segments() {
-		if phyOffset >= seg.base && phyOffset < seg.base+seg.size {
-			return seg.name
-		}
-	}
-	return path.Join(l.paths.first(), segmentName(phyOffset-phyOffset%l.fileSize))
-}
-
-// missing describes the missing segments if end lies after the last existing one, and otherwise returns "".
-func (l *commitLog) missing(end int64) string {
-	segs := l.segments()
-	switch {
-	case len(segs) == 0:
-		return strings.Join(l.paths.all(), " and ") + " has no file of the commit log"
-	case end >= segs[len(segs)-1].base+segs[len(segs)-1].size:
-		return l.nameAt(end) + " is missing"
-	}
-	return ""
 }
 
 // recordAfter searches for a valid record after the invalid bytes at end. A kill leaves at most one partial record, the
@@ -578,7 +565,7 @@ func (r *recovery) truncateQueue(q *queue, end int64) error {
 		return nil // no queue points past the end of the commit log
 	}
 	if r.shutdown == shutdownCrashed {
-		limit = r.from // a queue that the scan did not see has no records from this offset on
+		limit = max(r.from, min(r.converted.QueuedTo, end)) // a queue that the scan did not see has no records from this offset on
 	}
 	if keep < 0 && !r.fullScan() {
 		keep = q.listedEnd // the scan found no record of this queue, so it ends where the queue list says

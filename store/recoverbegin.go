@@ -29,6 +29,9 @@ func (r *recovery) openQueues() (err error) {
 	if err != nil {
 		return err
 	}
+	if !r.converted.Queues && (len(r.toRemove) > 0 || r.newest.size == 0) {
+		r.converted.QueuedTo = 0 // Java's files are damaged or were removed
+	}
 	if n := len(r.toRemove); n > 0 {
 		// Name the last file as the reason: a queue's invalid files are listed newest first, and the oldest is the
 		// cause.

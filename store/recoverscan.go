@@ -85,7 +85,7 @@ func (r *recovery) replay(v *message.View) error {
 	s := r.s
 	r.records++
 	r.lastMs = max(r.lastMs, v.StoreTimestampMs)
-	if message.Queued(v.SysFlag) && !s.light.owns(unsafeString(v.Topic)) {
+	if message.Queued(v.SysFlag) && v.PhyOffset >= r.converted.QueuedTo && !s.light.owns(unsafeString(v.Topic)) {
 		if err := r.enqueue(v); err != nil {
 			return err
 		}

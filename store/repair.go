@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"rocketd/internal/dirlock"
+	"rocketd/internal/handover"
 	"rocketd/vfs"
 )
 
@@ -104,6 +105,9 @@ func (r *repair) prepare(cut bool, more []func(RepairDir) error) error {
 		if err := r.fs.Remove(path.Join(r.cfg.dledgerDir(), "checkpoint")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	if err := vfs.RemoveAll(r.fs, path.Join(r.root, handover.RecoveryFile)); err != nil { // it limits the rebuild
+		return err
 	}
 	// An abort file, a zeroed checkpoint and no recovery marker force a full scan.
 	if err := r.fs.Remove(path.Join(r.root, markerName)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -11,17 +11,11 @@ import (
 	"io/fs"
 	"path"
 
+	"rocketd/internal/handover"
 	"rocketd/vfs"
 )
 
-const (
-	rollbackGuardDir = "consumequeue_rocksdb"
-	// rollbackGuardText distinguishes the guard from a database, so it is a part of the format.
-	rollbackGuardText = "rocketd keeps this store's consume queues in files. Remove storeType from broker.conf before you start Apache RocketMQ.\n"
-	// rejectedRollbackRemedy is for the metadata databases that Java creates before it finds the guard.
-	rejectedRollbackRemedy = "a failed start of Java with storeType=defaultRocksDB has left it, and it has nothing new; " +
-		"move it away, and if that start has emptied config/delayOffset.json, restore it from consumequeue_rocksdb (docs/migration.md)"
-)
+const rollbackGuardDir, rollbackGuardText = handover.GuardDir, handover.GuardText
 
 func rollbackGuardPath(root string) string { return path.Join(root, rollbackGuardDir, "CURRENT") }
 

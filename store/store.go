@@ -157,7 +157,7 @@ func Open(cfg Config, deps Deps) (*Store, error) {
 	}
 	if cfg.StoreType == rocksDBStoreType {
 		deps.Log.Warn().Msg("storeType=defaultRocksDB has no effect: consume queues and metadata are stored in files; " +
-			"remove the key before a rollback to Apache RocketMQ, which would not read them")
+			"remove the key before a rollback to Apache RocketMQ, which would not read them (rocketd migrate back)")
 	}
 	s, err := open(cfg, deps, false)
 	if errors.Is(err, errCacheLost) {

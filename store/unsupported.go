@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/handover"
 	"rocketd/internal/queuemap"
 	"rocketd/vfs"
 )
@@ -29,20 +30,18 @@ func (k unsupportedData) errorAt(where string) error {
 }
 
 const (
-	rocksDBConfigRemedy = "just before stopping the Java Broker, export them with Java's mqadmin rocksDBConfigToJson; then move the directory away (docs/migration.md)"
-	rocksDBV2Remedy     = "Java cannot export them, so keep the directory and migrate through a rocketd slave, which gets everything except the offsets of lite topics and light queues (docs/migration.md)"
-	drainRemedy         = "keep timerRocksDBEnable and transRocksDBEnable as they were, restart Java with timerRocksDBStopScan=true and transWriteOriginTransHalfEnable=true, " +
+	drainRemedy = "keep timerRocksDBEnable and transRocksDBEnable as they were, restart Java with timerRocksDBStopScan=true and transWriteOriginTransHalfEnable=true, " +
 		"and wait until it has delivered the older scheduled messages and ended the older transactions"
-	aclRemedy    = "copy them to a rocketd Broker while the Java Broker is running (docs/acl.md), then remove the directory"
-	topicsRemedy = "let consumers finish with those topics and delete them with Java"
+	inPlaceRemedy = "replication does not carry them, so migrate that Broker in place (docs/migration.md)"
+	topicsRemedy  = "let consumers finish with those topics and delete them with Java"
 )
 
 // Kinds of unsupported data that are checked both in the store and, by a slave, on its master.
 var (
 	rocksDBMessages = unsupportedData{"timer messages, half messages or keys in RocksDB (timerRocksDBEnable, transRocksDBEnable, indexRocksDBEnable)",
-		drainRemedy + "; only then stop it, turn the keys off, and move rocksdbstore away, and also index if indexFileWriteEnable=false (docs/migration.md)"}
+		inPlaceRemedy}
 	rocksDBPops = unsupportedData{"unacknowledged pops in RocksDB (popConsumerKVServiceEnable)",
-		"let Java move them to the commit log (mqadmin exportPopRecord), then remove the directory"}
+		inPlaceRemedy}
 	batchTopics     = unsupportedData{"queues of topics with queue.type=BatchCQ", topicsRemedy}
 	staticTopics    = unsupportedData{"static topics with queues that were remapped between Brokers", topicsRemedy}
 	compactedTopics = unsupportedData{"messages of topics with cleanup.policy=COMPACTION", topicsRemedy}
@@ -50,9 +49,25 @@ var (
 		"let consumers finish with the messages that are no longer on the local disk, then remove the key and config/tieredStoreMetadata.json"}
 )
 
-var rocksDBQueues = unsupportedData{"consume queues in RocksDB (storeType=defaultRocksDB, rocksdbCQDoubleWriteEnable)",
-	"remove these keys, and move both consumequeue and consumequeue_rocksdb away. The queues are then rebuilt from the commit log: " +
-		"messages of deleted topics return, and a queue whose messages have all expired restarts at offset 0 (docs/migration.md)"}
+// unconvertedPaths lists what package convert handles before a Broker opens the store.
+var unconvertedPaths = []struct {
+	dir  string // directory or file, relative to the root
+	live func(fsys vfs.FS, dir string) (bool, error)
+}{
+	{handover.RetiringFile, vfs.Exists},
+	{handover.InstallingFile, vfs.Exists},
+	{"consumequeue", rocksDBExists},
+	{rollbackGuardDir, separateRocksDBQueuesExist},
+	{"config/topics", rocksDBExists},
+	{"config/subscriptionGroups", rocksDBExists},
+	{"config/consumerOffsets", rocksDBExists},
+	{"config/metadata", rocksDBExists},
+	{"config/rdb", rocksDBExists},
+	{"config/users", rocksDBHasData},
+	{"config/acls", rocksDBHasData},
+	{"rocksdbstore", rocksDBHasData},
+	{"kvStore", rocksDBHasData},
+}
 
 // unsupportedPaths lists where unsupported data can be found.
 var unsupportedPaths = []struct {
@@ -60,17 +75,6 @@ var unsupportedPaths = []struct {
 	live func(fsys vfs.FS, dir string) (bool, error)
 	unsupportedData
 }{
-	{"consumequeue", rocksDBExists, rocksDBQueues},
-	{rollbackGuardDir, separateRocksDBQueuesExist, rocksDBQueues},
-	{"rocksdbstore", rocksDBHasData, rocksDBMessages},
-	{"kvStore", rocksDBHasData, rocksDBPops},
-	{"config/topics", rocksDBExists, unsupportedData{"topics in RocksDB", rocksDBConfigRemedy}},
-	{"config/subscriptionGroups", rocksDBExists, unsupportedData{"consumer groups in RocksDB", rocksDBConfigRemedy}},
-	{"config/consumerOffsets", rocksDBExists, unsupportedData{"consumer offsets in RocksDB", rocksDBConfigRemedy}},
-	{"config/metadata", rocksDBExists, unsupportedData{"topics, groups and offsets in RocksDB (useSingleRocksDBForAllConfigs)", rocksDBConfigRemedy}},
-	{"config/rdb", rocksDBExists, unsupportedData{"topics, groups and offsets in RocksDB (configManagerVersion=v2)", rocksDBV2Remedy}},
-	{"config/users", rocksDBHasData, unsupportedData{"ACL 2.0 users in RocksDB", aclRemedy}},
-	{"config/acls", rocksDBHasData, unsupportedData{"ACL 2.0 permissions in RocksDB", aclRemedy}},
 	{"batchconsumequeue", filesExist, batchTopics},
 	{"config/topicQueueMapping.json", remappedTopicsExist, staticTopics},
 	{"compaction/compactionLog", filesExist, compactedTopics},
@@ -129,12 +133,30 @@ func currentEntries(maps ...string) func(vfs.FS, string) (bool, error) {
 
 // checkSupported returns an error if the data directory holds unsupported data. It modifies nothing.
 func checkSupported(fsys vfs.FS, cfg *Config) error {
-	// Report waiting messages before any remedy that moves directories away, because Java needs those to drain them.
-	if used, _ := rocksDBHasData(fsys, path.Join(cfg.StorePathRootDir, "rocksdbstore")); used { // the loop reports an error
-		if err := checkRocksDBState(fsys, cfg, checkDrained); err != nil {
+	if err := checkConverted(fsys, cfg.StorePathRootDir); err != nil {
+		return err
+	}
+	if err := checkFeatures(fsys, cfg); err != nil {
+		return err
+	}
+	return checkRocksDBState(fsys, cfg, checkTopicsExported, checkDrained)
+}
+
+// checkConverted returns an error if the store has RocksDB data, without which its other files are incomplete.
+func checkConverted(fsys vfs.FS, root string) error {
+	for _, f := range unconvertedPaths {
+		if live, err := f.live(fsys, path.Join(root, f.dir)); err != nil {
 			return err
+		} else if live {
+			return fmt.Errorf("%s: the store's RocksDB data is not converted yet: start mqbroker on it once, with Apache RocketMQ's configuration; "+
+				"`rocketd migrate check` tests that without changing anything (docs/migration.md)", path.Join(root, f.dir))
 		}
 	}
+	return nil
+}
+
+// checkFeatures returns an error for the unsupported data that no conversion handles.
+func checkFeatures(fsys vfs.FS, cfg *Config) error {
 	for _, f := range unsupportedPaths {
 		dir := path.Join(cfg.StorePathRootDir, f.dir)
 		live, err := f.live(fsys, dir)
@@ -142,16 +164,10 @@ func checkSupported(fsys vfs.FS, cfg *Config) error {
 			return err
 		}
 		if live {
-			if f.remedy == rocksDBConfigRemedy && hasRollbackGuard(fsys, cfg.StorePathRootDir) {
-				f.remedy = rejectedRollbackRemedy
-			}
 			return f.errorAt(dir)
 		}
 	}
-	if err := checkFraming(fsys, cfg); err != nil {
-		return err
-	}
-	return checkRocksDBState(fsys, cfg, checkTopicsExported, checkDrained)
+	return checkFraming(fsys, cfg)
 }
 
 // rocksDBExists reports whether dir is a RocksDB database, which always has a file CURRENT.

@@ -14,29 +14,30 @@ import (
 	"rocketd/vfs"
 )
 
+// Without its databases the store's files are incomplete, so neither a Broker nor the offline tools may use them.
+func TestUnconvertedRocksDBDataIsRejected(t *testing.T) {
+	for _, file := range []string{
+		"consumequeue/CURRENT", "consumequeue_rocksdb/CURRENT", "rocksdbstore/000009.sst", "rocksdbstore/000012.log", "rocksdbstore/000013.blob",
+		"kvStore/000012.log", "config/topics/CURRENT", "config/subscriptionGroups/CURRENT", "config/consumerOffsets/CURRENT", "config/metadata/CURRENT",
+		"config/rdb/CURRENT", "config/users/000009.sst", "config/acls/000004.log", "rocksdb.converting/retiring", "rocksdb.converting/installing",
+	} {
+		fsys, cfg, _ := filled(t, 3)
+		name := path.Join("/store", file)
+		require.NoError(t, fsys.MkdirAll(path.Dir(name)))
+		require.NoError(t, vfs.WriteFile(fsys, name, []byte("data")))
+		before := fsys.Clone()
+		_, checkErr := Check(fsys, cfg, func(Finding) {})
+		for _, err := range []error{openFail(t, fsys, cfg), checkErr, Repair(cfg, newDeps(fsys), true, func(Finding) {})} {
+			require.ErrorContains(t, err, path.Dir(name))
+			require.ErrorContains(t, err, "is not converted yet: start mqbroker")
+		}
+		requireSameFiles(t, before, fsys)
+	}
+}
+
 func TestUnsupportedJavaDataIsRejected(t *testing.T) {
-	const (
-		asJSON = rocksDBConfigRemedy
-		noACL  = "copy them to a rocketd Broker while the Java Broker is running (docs/acl.md), then remove the directory"
-		finish = "let consumers finish with those topics and delete them with Java"
-		rocks  = "timer messages, half messages or keys in RocksDB (timerRocksDBEnable, transRocksDBEnable, indexRocksDBEnable)"
-	)
-	inRocks, rebuilt, switched := rocksDBQueues.what, rocksDBQueues.remedy, rocksDBMessages.remedy
+	const finish = "let consumers finish with those topics and delete them with Java"
 	for _, c := range []struct{ file, path, what, remedy string }{
-		{"consumequeue/CURRENT", "consumequeue", inRocks, rebuilt},
-		{"consumequeue_rocksdb/CURRENT", "consumequeue_rocksdb", inRocks, rebuilt},
-		{"rocksdbstore/000009.sst", "rocksdbstore", rocks, switched},
-		{"rocksdbstore/000012.log", "rocksdbstore", rocks, switched},
-		{"rocksdbstore/000013.blob", "rocksdbstore", rocks, switched},
-		{"kvStore/000012.log", "kvStore", "unacknowledged pops in RocksDB (popConsumerKVServiceEnable)",
-			"let Java move them to the commit log (mqadmin exportPopRecord), then remove the directory"},
-		{"config/topics/CURRENT", "config/topics", "topics in RocksDB", asJSON},
-		{"config/subscriptionGroups/CURRENT", "config/subscriptionGroups", "consumer groups in RocksDB", asJSON},
-		{"config/consumerOffsets/CURRENT", "config/consumerOffsets", "consumer offsets in RocksDB", asJSON},
-		{"config/metadata/CURRENT", "config/metadata", "topics, groups and offsets in RocksDB (useSingleRocksDBForAllConfigs)", asJSON},
-		{"config/rdb/CURRENT", "config/rdb", "topics, groups and offsets in RocksDB (configManagerVersion=v2)", rocksDBV2Remedy},
-		{"config/users/000009.sst", "config/users", "ACL 2.0 users in RocksDB", noACL},
-		{"config/acls/000004.log", "config/acls", "ACL 2.0 permissions in RocksDB", noACL},
 		{"batchconsumequeue/T/0/00000000000000000000", "batchconsumequeue", "queues of topics with queue.type=BatchCQ", finish},
 		{"compaction/compactionLog/T/0/00000000000000000000", "compaction/compactionLog", "messages of topics with cleanup.policy=COMPACTION", finish},
 		{"config/topicQueueMapping.json", "config/topicQueueMapping.json", "static topics with queues that were remapped between Brokers", finish},

@@ -69,6 +69,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 				return err
 			}
 		}
+		b = convertingBroker{b, convertOptions(cfg, o.file, p.log)}
 		if embedNameServer == nil {
 			p.startBroker(g, b)
 		} else if err := p.startStandalone(g, namesrvConfig, parts.web, b); err != nil {

@@ -31,6 +31,9 @@ import (
 // queues or the index of a large store needs more.
 const maxDryRunBytes = 512 << 20
 
+// maxDryRunQueueBytes is the part of that for consume queues that are converted from RocksDB.
+const maxDryRunQueueBytes = 64 << 20
+
 var errNoNetwork = errors.New("a dry run makes no connections")
 
 // dryRun replaces the disk, the network and the logs of a process during one attempt to start.

@@ -53,8 +53,8 @@ func migrateCommand() *cobra.Command {
 		flag := check.Flags().Lookup(name)
 		flag.Hidden, flag.Usage = false, usage
 	}
-	cmd := &cobra.Command{Use: "migrate", Short: "Check a migration from Apache RocketMQ"}
-	cmd.AddCommand(check)
+	cmd := &cobra.Command{Use: "migrate", Short: "Check a migration from Apache RocketMQ, or prepare the way back"}
+	cmd.AddCommand(check, migrateBackCommand())
 	requireSubcommand(cmd)
 	return cmd
 }
@@ -65,6 +65,7 @@ type migrationReport struct {
 	storeState  string
 	problems    []string // errors that would keep the Broker from starting
 	incomplete  bool     // a problem has kept later checks from running
+	converted   []string // what the start would convert from RocksDB
 	warnings    []string
 	ignored     []string // configuration keys without effect
 	differences []string
@@ -77,12 +78,9 @@ func (r *migrationReport) print(w io.Writer) error {
 	if r.store != "" {
 		fmt.Fprintf(&out, "Store:         %s (%s)\n", r.store, r.storeState)
 	}
-	section := func(title string, items []string) {
-		if len(items) > 0 {
-			fmt.Fprintf(&out, "\n%s:\n  - %s\n", title, strings.Join(items, "\n  - "))
-		}
-	}
+	section := func(title string, items []string) { printSection(&out, title, items) }
 	section("Problems that stop the start", r.problems)
+	section("RocksDB data that the first start converts", r.converted)
 	section("Warnings", r.warnings)
 	if len(r.ignored) > 0 {
 		section("Configuration keys without effect in rocketd", []string{strings.Join(r.ignored, ", ")})
@@ -103,6 +101,12 @@ func (r *migrationReport) print(w io.Writer) error {
 	}
 	_, err := io.WriteString(w, out.String())
 	return errors.Join(verdict, err)
+}
+
+func printSection(w io.Writer, title string, items []string) {
+	if len(items) > 0 {
+		fmt.Fprintf(w, "\n%s:\n  - %s\n", title, strings.Join(items, "\n  - "))
+	}
 }
 
 // addNew appends the items that list does not have yet.

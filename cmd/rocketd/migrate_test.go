@@ -21,9 +21,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/rocksdb"
 	"rocketd/internal/testkit"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/vfs"
 )
 
 // TestMain lets the tests run this test binary as rocketd, so that they need not build it.
@@ -278,8 +280,8 @@ var setups = []struct {
 	{name: "controller", change: all(controllerMode, keys("slaveReadEnable=true")), prints: "slaveReadEnable has no effect in controller mode"},
 	{name: "controller without address", change: keys("enableControllerMode=true"), problems: []string{"enableControllerMode=true needs controllerAddr"}},
 	{name: "controller with another identity", change: all(controllerMode, files("store/brokerIdentity", "Other#other#1")), problems: []string{"belongs to Broker other"}},
-	{name: "RocksDB", change: all(keys("storeType=defaultRocksDB"), files("store/consumequeue/CURRENT", "x", "store/config/topics/CURRENT", "x")),
-		problems: []string{"consume queues in RocksDB", "topics in RocksDB"}},
+	{name: "damaged RocksDB", change: all(keys("storeType=defaultRocksDB"), files("store/consumequeue/CURRENT", "x", "store/config/topics/CURRENT", "x")),
+		problems: []string{"config/topics/CURRENT"}},
 	{name: "LMQ", change: all(keys("enableLmq=true\nenableMultiDispatch=true"), remove("store/rocketd.mark"), files("store/config/lmqConsumerOffset.json", `{"offsetTable":{"a@b":{0:1}}}`))},
 	{name: "tiered storage", change: keys("messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore"), problems: []string{"messageStorePlugIn"}},
 	{name: "short segment", change: truncate(segment), problems: []string{segment}},
@@ -298,7 +300,7 @@ var setups = []struct {
 	{name: "dangling index", change: danglingLink("store/index"), problems: []string{"is its disk mounted?"}},
 	{name: "dangling file", change: danglingLink("store/lock"), problems: []string{"is its disk mounted?"}},
 	{name: "RocksDB metadata removed", change: all(remove("store/rocketd.mark"), remove("store/rocketd.queues"), files("store/config/timermetrics", "{}")), problems: []string{"topics.json is missing"}},
-	{name: "RocksDB index", change: keys("indexFileWriteEnable=false"), prints: "so that rocketd rebuilds it"},
+	{name: "RocksDB users", change: javaUser, prints: "RocksDB data that the first start converts:\n  - users: 1\n  - ACLs: 0\n  - disk space: 1 MiB\n"},
 	{name: "route", change: keys("routes=none.conf"), problems: []string{"none.conf"}},
 	{name: "Proxy", change: files("conf/rmq-proxy.json", `{"authenticationEnabled":true}`), args: []string{"--enable-proxy"}, problems: []string{"rmq-proxy.json"}},
 	{name: "everything", change: all(keys("authenticationEnable=true\nenableControllerMode=true\nfileReservedTime=-1\nbrokerPermission=9"), brokenACL, brokenTopics, brokenTimer,
@@ -368,11 +370,10 @@ func TestMigrateCheckBesideARunningBroker(t *testing.T) {
 	_, err = names.Accept()
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the check must not register with a NameServer")
 
-	keys("timerRocksDBEnable=true\nstorePathCommitLog=" + in.path("wrong"))(in)
+	keys("storePathCommitLog=" + in.path("wrong"))(in)
 	_, problems = in.check()
-	require.Len(t, problems, 2)
-	require.Contains(t, problems[0], "timerRocksDBEnable=true")
-	require.Contains(t, problems[1], in.path("wrong"))
+	require.Len(t, problems, 1)
+	require.Contains(t, problems[0], in.path("wrong"))
 }
 
 func TestStartPrintsPortsBeforeTheBootLine(t *testing.T) {
@@ -400,4 +401,9 @@ func TestMigrateCheckRejectsTheConfigurationOfAController(t *testing.T) {
 	_, problems := in.check()
 	require.Len(t, problems, 1)
 	require.Contains(t, problems[0], "this file configures a controller")
+}
+
+func javaUser(in *installation) {
+	users := map[string][]byte{"app": []byte(`{"password":"secret","subjectType":1,"userStatus":1,"userType":2,"username":"app"}`)}
+	require.NoError(in.t, rocksdb.Write(vfs.OS, in.path("store/config/users"), map[string]map[string][]byte{rocksdb.Default: users}))
 }

@@ -7,6 +7,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,9 +22,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker"
-	"rocketd/compat"
 	"rocketd/conf"
 	"rocketd/internal/advice"
+	"rocketd/internal/convert"
 	"rocketd/internal/dirlock"
 	"rocketd/internal/overlay"
 	"rocketd/internal/settings"
@@ -36,10 +37,11 @@ const maxAttempts = 64
 // migrationCheck holds the state between dry runs.
 type migrationCheck struct {
 	migrationReport
-	p           *process
-	o           *options
-	cfg         broker.Config
-	storeLocked bool
+	p             *process
+	o             *options
+	cfg           broker.Config
+	storeLocked   bool
+	queuesOmitted bool // the last dry run had only a part of the converted consume queues
 
 	resetKeys         []string // rejected configuration keys that were reset to their defaults
 	hidden            []string // files and directories that the dry run does not see
@@ -149,11 +151,9 @@ func (c *migrationCheck) describeStore() {
 	if c.storeLocked = overlay.Locked(path.Join(c.store, "lock")); c.storeLocked {
 		c.storeState = "in use by a running Broker"
 		c.unchecked = append(c.unchecked, "what the running Broker writes until it stops; for certainty, repeat the check after stopping it")
-		c.checkUnflushedRocksDB()
 	} else {
 		c.checkDirectoryLocks()
 	}
-	c.warnOfRocksDBKeys()
 }
 
 // checkDirectoryLocks reports a directory that a Broker with another storePathRootDir is using.
@@ -201,29 +201,23 @@ func (c *migrationCheck) checkStoreDirectories() {
 	}
 }
 
-// checkUnflushedRocksDB reports enabled RocksDB features of a running Java Broker. That Broker may write their data
-// only when it stops, so the dry run cannot see it, but rocketd would then fail to start.
-func (c *migrationCheck) checkUnflushedRocksDB() {
-	values := propertiesOf(c.file)
-	for _, key := range []string{"timerRocksDBEnable", "transRocksDBEnable", "indexRocksDBEnable", "popConsumerKVServiceEnable"} {
-		if compat.ParseBool(values[key]) {
-			addNew(&c.problems, key+"=true: the running Broker may write data to RocksDB when it stops, which rocketd cannot read: "+
-				"keep the key on until that data is drained (docs/migration.md), and repeat the check after stopping the Broker")
-		}
+// convert converts the RocksDB data in a dry run, and returns the configuration with which that run continues.
+func (c *migrationCheck) convert(d *dryRun) (broker.Config, error) {
+	cfg, o := c.cfg, convertOptions(c.cfg, c.file, zerolog.Nop())
+	o.FS, o.DryRunBytes = d.fs, maxDryRunQueueBytes
+	report, err := convert.Run(context.Background(), o)
+	if report.Archive != "" && len(c.hidden) == 0 {
+		c.converted = append(report.Counts, fmt.Sprintf("disk space: %d MiB", report.Bytes>>20+1))
+		addNew(&c.warnings, report.Warnings...)
 	}
-}
-
-// warnOfRocksDBKeys warns about keys that rocketd ignores, but that change which files Apache RocketMQ writes or reads.
-func (c *migrationCheck) warnOfRocksDBKeys() {
-	values := propertiesOf(c.file)
-	if value, set := values["indexFileWriteEnable"]; set && !compat.ParseBool(value) {
-		addNew(&c.warnings, "indexFileWriteEnable=false: queries by key will not find the messages that Apache RocketMQ has stored; "+
-			"before the first start, move "+path.Join(c.store, "index")+" away, so that rocketd rebuilds it")
+	if c.queuesOmitted = report.Partial; report.Partial {
+		addNew(&c.unchecked, "recovery with the converted consume queues: they were read and counted, but are too large for a dry run")
 	}
-	if values["configManagerVersion"] == "v2" {
-		addNew(&c.warnings, "configManagerVersion=v2: with this key Apache RocketMQ neither updates nor reads the JSON files of topics, groups and offsets, "+
-			"which rocketd uses; migrate through a slave, and remove the key before a rollback (docs/migration.md)")
+	if report.RebuildsIndex {
+		cfg.MessageIndexEnable = false
+		addNew(&c.unchecked, "the rebuild of the index")
 	}
+	return cfg, err
 }
 
 // problemsOf splits a joined error into its lines.
@@ -258,15 +252,24 @@ func (c *migrationCheck) attempt() (again bool) {
 	return again
 }
 
+// conversionError ends the check: without the database that it names, the others would only cause further errors.
+type conversionError struct{ error }
+
+func (e conversionError) Unwrap() error { return e.error }
+
 // start makes one dry run. assembled reports whether the configuration was accepted, so that the store was opened.
 func (c *migrationCheck) start(alsoHidden ...string) (d *dryRun, assembled bool, err error) {
 	d = c.newDryRun(alsoHidden...)
 	if len(c.hidden) > 0 { // the store would report hidden files as lost RocksDB state
 		_ = vfs.WriteFile(d.fs, path.Join(c.store, "config", "discardRocksDBState"), nil) // at worst, the report has that problem too
 	}
-	b, err := d.assemble(c.p, c.o, c.cfg)
+	cfg, convertErr := c.convert(d)
+	b, err := d.assemble(c.p, c.o, cfg)
 	if err != nil {
 		return d, false, err
+	}
+	if convertErr != nil {
+		return d, true, conversionError{convertErr}
 	}
 	return d, true, d.boot(b)
 }
@@ -279,7 +282,7 @@ func (c *migrationCheck) collect(d *dryRun) {
 	addNew(&c.warnings, d.warnings...)
 	for _, text := range d.recovery {
 		// Omit recovery warnings that the check itself causes, by hiding files or by reading a running Broker's store.
-		if len(c.hidden) == 0 && (!c.storeLocked || len(keysIn(text)) > 0) {
+		if len(c.hidden) == 0 && (!c.storeLocked && !c.queuesOmitted || len(keysIn(text)) > 0) {
 			addNew(&c.warnings, text)
 		}
 	}
@@ -329,6 +332,9 @@ func (c *migrationCheck) bypassFile(err error) (bypassed bool) {
 	if !c.ignorePermissions && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
 		c.ignorePermissions = true // report a permission error only once: usually all files have the same owner
 		return true
+	}
+	if _, ok := errors.AsType[conversionError](err); ok {
+		return false
 	}
 	text := err.Error()
 	name := storeEntryIn(text, c.store)

@@ -138,11 +138,11 @@ func TestUnwritableStore(t *testing.T) {
 // the remedy.
 func TestJavaOnlyFeaturesStopTheStart(t *testing.T) {
 	o := newOperator(t)
-	pops := o.folder("store/kvStore")
-	require.NoError(t, os.WriteFile(filepath.Join(pops, "000012.log"), []byte("pops"), 0o644))
-	o.requireStartFails("broker: "+pops+" holds unacknowledged pops in RocksDB (popConsumerKVServiceEnable), which rocketd cannot read: "+
-		"let Java move them to the commit log (mqadmin exportPopRecord), then remove the directory", "mqbroker")
-	require.NoError(t, os.RemoveAll(pops))
+	batches := o.folder("store/batchconsumequeue")
+	require.NoError(t, os.WriteFile(filepath.Join(batches, "00000000000000000000"), []byte("entries"), 0o644))
+	o.requireStartFails("broker: "+batches+" holds queues of topics with queue.type=BatchCQ, which rocketd cannot read: "+
+		"let consumers finish with those topics and delete them with Java", "mqbroker")
+	require.NoError(t, os.RemoveAll(batches))
 	for key, want := range map[string]string{
 		"storeType=other": "storeType=other is not supported: set storeType=default, with which the consume queues are rebuilt from the commit log",
 		"enableDLegerCommitLog=true": "enableDLegerCommitLog=true: dLegerPeers must list the members of the group, " +
