@@ -39,6 +39,11 @@ func (l offlineLog) Close()            { l.close() }
 func (l offlineLog) Min() int64        { return l.logMin }
 func (l offlineLog) JavaRanLast() bool { return javaRanLast(l.fs, l.root) }
 
+func (l offlineLog) DiscardAccepted() bool {
+	accepted, _ := changedSinceLastRun(l.fs, path.Join(l.root, discardName)) // in any doubt nothing is discarded
+	return accepted
+}
+
 func (l offlineLog) LastFile() int64 {
 	return l.lastFileWith(func(int64) bool { return true })
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // rocksdbstate.go: detects state that Java kept in RocksDB by its traces in other files, because the database may have
-// been removed, or may look empty after a kill (docs/format/directory.md). It modifies nothing, so Java can still drain
-// that state. Java: TransMessageRocksDBStore, TimerMessageRocksDBStore.
+// been removed instead of converted (docs/format/directory.md). It modifies nothing, so the database can be restored.
+// Java: TransMessageRocksDBStore, TimerMessageRocksDBStore.
 
 package store
 
@@ -18,13 +18,12 @@ import (
 	"strings"
 	"time"
 
+	"rocketd/internal/rocksdb/pending"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
 
 const (
-	rocksDBHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
-	rocksDBOpTopic   = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC"
 	// discardName is the file by which an operator accepts the loss. A transaction that Java has given up after
 	// transactionCheckMax checks looks open for as long as its half message is stored.
 	discardName = "config/discardRocksDBState"
@@ -97,14 +96,18 @@ func checkTopicsExported(j javaStore) (string, error) {
 		"restore the file or, if Java kept them in RocksDB, the database in config", nil
 }
 
-// checkDrained detects open transactions and waiting scheduled messages that only RocksDB refers to.
-func checkDrained(j javaStore) (string, error) {
+// checkDatabaseRemoved detects open transactions and waiting scheduled messages that neither the files nor a converted
+// database refer to.
+func checkDatabaseRemoved(j javaStore) (string, error) {
 	timers, err := j.readTimerFiles()
 	if err != nil {
 		return "", err
 	}
 	var transactions rocksDBTransactions
-	readers := []topicReader{{rocksDBHalfTopic, transactions.begin}, {rocksDBOpTopic, transactions.end}}
+	var readers []topicReader
+	if !j.isConverted(pending.Transactions) {
+		readers = []topicReader{{pending.HalfTopic, transactions.begin}, {pending.OpTopic, transactions.end}}
+	}
 	if timers != nil {
 		readers = append(readers, topicReader{message.TimerTopic, timers.add})
 	}
@@ -121,8 +124,14 @@ func checkDrained(j javaStore) (string, error) {
 	if len(found) == 0 {
 		return "", nil
 	}
-	return fmt.Sprintf("%s is needed for %s, which only Java can complete: restore the directories that you have moved away, %s",
-		path.Join(j.root, "rocksdbstore"), strings.Join(found, " and "), drainRemedy), nil
+	return fmt.Sprintf("%s is needed for %s: restore it if you have moved it away, and start mqbroker with timerRocksDBEnable and transRocksDBEnable as they were",
+		path.Join(j.root, "rocksdbstore"), strings.Join(found, " and ")), nil
+}
+
+// isConverted reports whether a column family awaits its import by the Broker.
+func (j javaStore) isConverted(family string) bool {
+	dirs, _ := pending.List(j.fs, j.root, family) // the Broker reports an error
+	return len(dirs) > 0
 }
 
 // topicReader receives the records in queue 0 of a topic, in order.
@@ -136,7 +145,7 @@ type topicReader struct {
 func (j javaStore) read(readers []topicReader) error {
 	entries, _ := j.fs.List(path.Join(j.root, "consumequeue"))
 	inFiles := len(entries) > 0 && !j.has("consumequeue/CURRENT")
-	if incomplete := j.has("abort") && j.has("consumequeue/"+rocksDBHalfTopic); inFiles && !incomplete {
+	if incomplete := j.has("abort") && j.has("consumequeue/"+pending.HalfTopic); inFiles && !incomplete || len(readers) == 0 {
 		for _, r := range readers {
 			if err := j.readQueue(r); err != nil {
 				return err
@@ -199,7 +208,14 @@ func (t *rocksDBTransactions) begin(half *message.View) {
 }
 
 func (t *rocksDBTransactions) end(op *message.View) {
-	if i, found := slices.BinarySearch(t.halves, intProperty(op, "TRANS_OFFSET")); found && !t.ended[i] {
+	if _, imported := message.Property(unsafeString(op.Properties), pending.PropImported); imported {
+		for ; len(t.halves) > 0 && t.halves[0] < op.PhyOffset; t.halves, t.ended = t.halves[1:], t.ended[1:] {
+			if !t.ended[0] {
+				t.open--
+			}
+		}
+	}
+	if i, found := slices.BinarySearch(t.halves, intProperty(op, pending.PropHalfOffset)); found && !t.ended[i] {
 		t.ended[i] = true
 		t.open--
 	}
@@ -219,17 +235,16 @@ type timerID struct {
 	uniqKey string
 }
 
-// readTimerFiles returns nil unless rocksdbstore has data or was removed. The versions of Java that always create that
-// directory also create rocksDBHalfTopic.
+// readTimerFiles returns nil unless rocksdbstore was removed. The versions of Java that always create that
+// directory also create pending.HalfTopic.
 func (j javaStore) readTimerFiles() (*rocksDBTimers, error) {
-	used, err := rocksDBHasData(j.fs, path.Join(j.root, "rocksdbstore"))
-	if !j.has("rocksdbstore/CURRENT") {
-		topics, _ := vfs.ReadFile(j.fs, path.Join(j.root, "config/topics.json"))
-		used = used || bytes.Contains(topics, []byte(rocksDBHalfTopic))
+	if j.has("rocksdbstore/CURRENT") || j.isConverted(pending.Timers) {
+		return nil, nil
 	}
+	topics, _ := vfs.ReadFile(j.fs, path.Join(j.root, "config/topics.json"))
 	check, _ := vfs.ReadFile(j.fs, path.Join(j.root, "config/timercheck")) // without it, the timer reads its whole queue
-	if !used || len(check) < timerNextAt+8 {
-		return nil, err
+	if !bytes.Contains(topics, []byte(pending.HalfTopic)) || len(check) < timerNextAt+8 {
+		return nil, nil
 	}
 	be := binary.BigEndian
 	t := &rocksDBTimers{deliveredMs: int64(be.Uint64(check[timerDeliveredAt:])), next: int64(be.Uint64(check[timerNextAt:])), waiting: map[timerID]struct{}{}}

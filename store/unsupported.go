@@ -30,8 +30,6 @@ func (k unsupportedData) errorAt(where string) error {
 }
 
 const (
-	drainRemedy = "keep timerRocksDBEnable and transRocksDBEnable as they were, restart Java with timerRocksDBStopScan=true and transWriteOriginTransHalfEnable=true, " +
-		"and wait until it has delivered the older scheduled messages and ended the older transactions"
 	inPlaceRemedy = "replication does not carry them, so migrate that Broker in place (docs/migration.md)"
 	topicsRemedy  = "let consumers finish with those topics and delete them with Java"
 )
@@ -139,7 +137,7 @@ func checkSupported(fsys vfs.FS, cfg *Config) error {
 	if err := checkFeatures(fsys, cfg); err != nil {
 		return err
 	}
-	return checkRocksDBState(fsys, cfg, checkTopicsExported, checkDrained)
+	return checkRocksDBState(fsys, cfg, checkTopicsExported, checkDatabaseRemoved)
 }
 
 // checkConverted returns an error if the store has RocksDB data, without which its other files are incomplete.

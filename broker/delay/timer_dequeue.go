@@ -14,6 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/rocksdb/pending"
 	"rocketd/protocol/message"
 	"rocketd/store"
 )
@@ -223,7 +224,7 @@ func (t *Timer) deliver(m *message.Message, enqueuedMs int64) error {
 		return nil
 	}
 	if hasRollLabel(out) {
-		out.RemoveProperty(propRollLabel)
+		out.RemoveProperty(pending.PropRollLabel)
 	}
 	out.SetProperty(message.PropTimerEnqueueMs, strconv.FormatInt(enqueuedMs, 10))
 	return t.put(out, m.PhyOffset)

@@ -21,8 +21,6 @@ import (
 )
 
 const (
-	// propRollLabel marks the copy of a waiting message that Java's RocksDB timer appends to the timer queue every hour.
-	propRollLabel = "TIMER_ROLL_LABEL"
 	// maxEarlyMs is how early that timer is assumed to deliver at most. Its limit is timerRocksDBPrecisionMs.
 	maxEarlyMs = 10_000
 	// importSearchBytes is added to maxSearchBytes, because a killed Java loses minutes of its delivery progress.
@@ -176,11 +174,7 @@ func (i *timerImport) add(phyOffset int64) error {
 	if isRecall && dueMs < nowMs || !isRecall && (i.replacedBy[rocksDBKey{dueMs, m.UniqKey()}] > phyOffset || i.wasDelivered(m)) {
 		return nil
 	}
-	_, size, err := i.locate(m.QueueOffset)
-	if err == nil {
-		err = i.addToWheel(m, phyOffset, size, max(dueMs, nowMs), nowMs)
-	}
-	if err != nil {
+	if err := i.addToWheel(m, phyOffset, m.StoreSize, max(dueMs, nowMs), nowMs); err != nil {
 		return err
 	}
 	if i.lastPhy = phyOffset; !isRecall {
@@ -216,7 +210,7 @@ func (i *timerImport) markLast(offset int64) error {
 }
 
 func hasRollLabel(m *message.Message) bool {
-	_, labelled := m.Property(propRollLabel)
+	_, labelled := m.Property(pending.PropRollLabel)
 	return labelled
 }
 

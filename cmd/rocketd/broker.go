@@ -17,6 +17,7 @@ import (
 	"rocketd/broker/election"
 	"rocketd/broker/election/vote"
 	"rocketd/conf/javakeys"
+	"rocketd/internal/convert"
 	"rocketd/internal/run"
 	"rocketd/namesrv"
 	"rocketd/proxy"
@@ -163,6 +164,10 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 	}
 	if cfg.NamesrvAddr == "" && o.proxyConfig != nil {
 		cfg.NamesrvAddr = o.proxyConfig.NamesrvAddr
+	}
+	if cfg.TimerStopEnqueue && convert.StopsOnlyFileTimer(propertiesOf(o.file)) {
+		cfg.TimerStopEnqueue = false
+		p.warn("timerStopEnqueue=true is ignored because of timerRocksDBEnable=true: scheduled messages are delivered, as in Apache RocketMQ; remove both keys after the first start")
 	}
 	shown := cfg
 	if shown.BrokerIP1 == "" {

@@ -19,9 +19,6 @@ import (
 	"rocketd/vfs"
 )
 
-// unfinished lists the files with converted state that a Broker has yet to apply, and that Java would ignore.
-var unfinished = []string{}
-
 // KeysError lists the configuration keys with which Java would not read rocketd's files.
 type KeysError []string
 
@@ -35,7 +32,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 		return Report{}, errors.Join(c.failure, fmt.Errorf("rocketd has not used the store %s, so there is nothing to prepare: is storePathRootDir correct?", c.path("")))
 	}
 	var needsRecovery bool
-	err := c.run(discardRejectedStart, checkBack, func(c *conversion) error {
+	err := c.run(discardRejectedStart, checkBack, checkImported, func(c *conversion) error {
 		needsRecovery = c.crashed && !c.log.JavaRanLast() || c.exists(handover.RecoveryFile)
 		return nil
 	})
@@ -53,9 +50,6 @@ func checkBack(c *conversion) error {
 		if c.isDatabase(dir) {
 			return fmt.Errorf("%s holds a RocksDB database, so Apache RocketMQ has used the store after rocketd, and there is nothing to prepare", c.path(dir))
 		}
-	}
-	if i := slices.IndexFunc(unfinished, c.exists); i >= 0 {
-		return fmt.Errorf("%s has converted state that Apache RocketMQ would miss: start rocketd as a master, and stop it once that file is gone", c.path(unfinished[i]))
 	}
 	if c.Store.DLedger && c.crashed && !c.log.JavaRanLast() {
 		return fmt.Errorf("%s exists, but a DLedger member must have stopped cleanly: start rocketd, and stop it once it is in sync", c.path("abort"))
@@ -89,6 +83,9 @@ func (c *conversion) rocksDBKeys() (keys KeysError) {
 		}
 	}
 	if c.on("timerRocksDBEnable") && c.on("timerStopEnqueue") { // Java's switchTimerEngine sets it
+		keys = append(keys, "timerStopEnqueue")
+	}
+	if StopsOnlyFileTimer(c.Keys) {
 		keys = append(keys, "timerStopEnqueue")
 	}
 	for _, key := range []string{"indexFileWriteEnable", "indexFileReadEnable", "transWriteOriginTransHalfEnable", "popConsumerFSServiceInit"} {

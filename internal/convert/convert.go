@@ -27,7 +27,7 @@ import (
 )
 
 // steps run in this order.
-var steps = []func(*conversion) error{discardRejectedStart, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageRecovery}
+var steps = []func(*conversion) error{discardRejectedStart, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageTimersAndTransactions, stagePops, stageRecovery}
 
 // Options describe a store and its Broker.
 type Options struct {
@@ -102,6 +102,7 @@ func (c *conversion) needed() bool {
 	return c.exists(handover.StagingDir) ||
 		slices.ContainsFunc(slices.Concat(metadataDirs, queueDirs), c.isDatabase) ||
 		slices.ContainsFunc([]string{usersDir, aclsDir, "rocksdbstore", "kvStore"}, c.hasData) ||
+		c.exists("rocksdbstore/CURRENT") && c.exists(halfQueueDir) ||
 		c.exists("rocksdbstore/CURRENT") && slices.ContainsFunc([]string{"timerRocksDBEnable", "transRocksDBEnable", "indexRocksDBEnable"}, c.on)
 }
 

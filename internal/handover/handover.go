@@ -47,6 +47,8 @@ type Log interface {
 	// Checkpointed returns an offset below which consume queue files were complete even after a crash.
 	Checkpointed() (int64, error)
 	JavaRanLast() bool
+	// DiscardAccepted reports whether the operator has created config/discardRocksDBState since rocketd last ran.
+	DiscardAccepted() bool
 	Close()
 }
 

@@ -25,6 +25,8 @@ const (
 	// discarded without a record. Java ignores it.
 	PropImported = "ROCKETD_IMPORTED"
 
+	// PropRollLabel marks the copy of a waiting message that Java's RocksDB timer appends to the timer queue every hour.
+	PropRollLabel = "TIMER_ROLL_LABEL"
 	// CheckpointFlag is the message flag of an imported POP checkpoint.
 	CheckpointFlag = -2
 
