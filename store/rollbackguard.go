@@ -24,10 +24,16 @@ func hasRollbackGuard(fsys vfs.FS, root string) bool {
 	return err == nil && string(text) == rollbackGuardText
 }
 
-// separateRocksDBQueuesExist is rocksDBExists for the directory that may hold the guard instead.
-func separateRocksDBQueuesExist(fsys vfs.FS, dir string) (bool, error) {
+// holdsGuard reports whether a directory has a guard in place of a database, including one that a conversion has left.
+func holdsGuard(fsys vfs.FS, dir string) bool {
+	text, err := vfs.ReadFile(fsys, path.Join(dir, "CURRENT"))
+	return err == nil && handover.IsGuard(text)
+}
+
+// unguardedRocksDBExists is rocksDBExists for a directory that may hold a guard instead.
+func unguardedRocksDBExists(fsys vfs.FS, dir string) (bool, error) {
 	exists, err := rocksDBExists(fsys, dir)
-	return exists && !hasRollbackGuard(fsys, path.Dir(dir)), err
+	return exists && !holdsGuard(fsys, dir), err
 }
 
 // updateRollbackGuard creates or removes the guard. A failure is only logged, so that the store opens on a full disk.
@@ -48,7 +54,7 @@ func (s *Store) updateRollbackGuard() {
 // backUpDelayOffsets keeps a copy of the delay offsets beside the guard. When Java exits because of the guard, it
 // overwrites their file and its backup with an empty table.
 func (s *Store) backUpDelayOffsets() {
-	if s.config().StoreType != rocksDBStoreType {
+	if s.config().StoreType != rocksDBStoreType && !holdsGuard(s.deps.FS, path.Join(s.root, rollbackGuardDir)) {
 		return
 	}
 	const name = "delayOffset.json"

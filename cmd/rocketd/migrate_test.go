@@ -39,13 +39,13 @@ func TestMain(m *testing.M) {
 
 // installation is a home directory with a broker.conf and a store that holds messages in several segments.
 type installation struct {
-	t          *testing.T
+	t          testing.TB
 	home       string
 	port, http int
 	user       *syscall.Credential // nil: the test's own
 }
 
-func newInstallation(t *testing.T) *installation {
+func newInstallation(t testing.TB) *installation {
 	in := &installation{t: t, home: t.TempDir(), port: freeBrokerPort(t), http: portOf(testkit.FreeAddr(t))}
 	in.write("broker.conf", fmt.Sprintf("brokerName=a\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\nlistenPort=%d\nmetricsPromExporterPort=%d\n", in.port, in.http)+
 		"mappedFileSizeCommitLog=131072\nmaxMessageSize=4096\nmappedFileSizeConsumeQueue=2000\nmaxHashSlotNum=100\nmaxIndexNum=1000\n"+
@@ -63,7 +63,7 @@ func newInstallation(t *testing.T) *installation {
 }
 
 // freeBrokerPort returns a listenPort whose VIP and HA ports are free, below the range that the system hands out.
-func freeBrokerPort(t *testing.T) int {
+func freeBrokerPort(t testing.TB) int {
 	for port := 12000 + os.Getpid()%4000*4; port < 32000; port += 4 {
 		if !slices.ContainsFunc([]int{port - 2, port, port + 1}, func(p int) bool {
 			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", p))

@@ -38,7 +38,7 @@ func (in *installation) openStore() *store.Store {
 	return s
 }
 
-func replaceByLink(t *testing.T, link func(target, name string) error, target, name string) {
+func replaceByLink(t testing.TB, link func(target, name string) error, target, name string) {
 	require.NoError(t, os.RemoveAll(name))
 	require.NoError(t, link(target, name))
 }

@@ -40,7 +40,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 		err = c.recoverStore()
 	}
 	if err == nil {
-		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, exportAccounts, retireGuard)
+		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, exportAccounts, retireGuards)
 	}
 	return c.Report, err
 }
@@ -139,9 +139,11 @@ func (c *conversion) checkMappings(limit int) error {
 	return nil
 }
 
-func retireGuard(c *conversion) error {
-	if c.hasGuard() {
-		c.retire(handover.GuardDir)
+func retireGuards(c *conversion) error {
+	for _, dir := range []string{handover.GuardDir, v2Dir} {
+		if c.hasGuard(dir) {
+			c.retire(dir)
+		}
 	}
 	return nil
 }

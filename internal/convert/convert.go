@@ -99,7 +99,7 @@ func newConversion(ctx context.Context, o Options) *conversion {
 
 // needed reports whether any step may have work to do.
 func (c *conversion) needed() bool {
-	return c.exists(handover.StagingDir) ||
+	return c.exists(handover.StagingDir) || c.emptiedDelays() != nil ||
 		slices.ContainsFunc(slices.Concat(metadataDirs, queueDirs), c.isDatabase) ||
 		slices.ContainsFunc([]string{usersDir, aclsDir, "rocksdbstore", "kvStore"}, c.hasData) ||
 		c.exists("rocksdbstore/CURRENT") && c.exists(halfQueueDir) ||
@@ -196,7 +196,7 @@ func (c *conversion) hasData(dir string) bool {
 
 // isDatabase reports whether a directory holds a database that no step has retired, even an empty or damaged one.
 func (c *conversion) isDatabase(dir string) bool {
-	if slices.Contains(c.retired, dir) || dir == handover.GuardDir && c.hasGuard() {
+	if slices.Contains(c.retired, dir) || c.hasGuard(dir) {
 		return false
 	}
 	return c.exists(dir+"/CURRENT") || c.exists(dir+"/IDENTITY") && c.hasData(dir)

@@ -260,6 +260,20 @@ func TestAStartOfJavaThatTheGuardRejectedIsUndone(t *testing.T) {
 	require.Equal(t, delays, tree(t, j.FS, "/store")["/store/config/delayOffset.json"])
 }
 
+func TestGuardsStayUntilBack(t *testing.T) {
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", doubleKeys+" combineCQUseRocksdbForLmq=true"), false, nil)
+	j.requireServed(j.FS)
+	require.NoError(t, rocksdb.Write(j.FS, j.path(usersDir), families{rocksdb.Default: {"initial": []byte("{}")}})) // Java's failed start
+	j.requireServed(j.FS)
+	before := tree(t, j.FS, "/store")
+	_, err := Back(t.Context(), options(j.FS, "/store", ""), 100)
+	require.NoError(t, err)
+	for _, guard := range []string{guardFile, v2Dir + "/CURRENT"} {
+		require.Equal(t, handover.ConvertedGuardText, before[j.path(guard)])
+		require.Empty(t, tree(t, j.FS, "/store")[j.path(guard)])
+	}
+}
+
 func TestBack(t *testing.T) {
 	disk := vfs.NewMem()
 	j := newJavaStore(t, options(disk, "/store", v1Keys+indexKeys), false, nil)

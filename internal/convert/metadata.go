@@ -16,6 +16,7 @@ import (
 
 	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/handover"
 	"rocketd/internal/rocksdb"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -77,7 +78,7 @@ func readMetadata(c *conversion) error {
 	c.metadata = m
 	c.retire(metadataDirs...)
 	if v2 {
-		return c.scan(v2Dir, rocksdb.Default, m.addV2)
+		return errors.Join(c.scan(v2Dir, rocksdb.Default, m.addV2), c.stage(v2Dir+"/CURRENT", []byte(handover.ConvertedGuardText)))
 	}
 	return m.readV1(c, dir == singleDir)
 }

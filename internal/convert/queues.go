@@ -91,7 +91,7 @@ func convertQueues(c *conversion) error {
 	if c.rocksDBStoreType() {
 		return c.stage(guardFile, []byte(handover.GuardText))
 	}
-	return nil
+	return c.stage(guardFile, []byte(handover.ConvertedGuardText))
 }
 
 // retireQueues retires the database, and the queue files that it supersedes.

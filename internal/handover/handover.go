@@ -18,12 +18,21 @@ const (
 	InstallingFile = StagingDir + "/installing"
 	// RecoveryFile holds a Recovery as JSON, from a conversion until the end of the next recovery.
 	RecoveryFile = "rocketd.converted"
-	// GuardDir has a file CURRENT with GuardText while storeType=defaultRocksDB is set.
+	// GuardDir has the rollback guard of the consume queues.
 	GuardDir = "consumequeue_rocksdb"
 )
 
-// GuardText distinguishes the rollback guard from a database, so it is a part of the format.
-const GuardText = "rocketd keeps this store's consume queues in files. Remove storeType from broker.conf before you start Apache RocketMQ.\n"
+// A rollback guard is a file CURRENT that Java cannot open. Its text distinguishes it from a database, so it is a part of
+// the format. The store maintains the one with GuardText; those with ConvertedGuardText stay until `migrate back`.
+const (
+	GuardText          = "rocketd keeps this store's consume queues in files. Remove storeType from broker.conf before you start Apache RocketMQ.\n"
+	ConvertedGuardText = "rocketd has converted this database to files. Run `rocketd migrate back` before you start Apache RocketMQ.\n"
+)
+
+// IsGuard reports whether the contents of a file CURRENT are those of a rollback guard.
+func IsGuard(text []byte) bool {
+	return string(text) == GuardText || string(text) == ConvertedGuardText
+}
 
 // Recovery tells the first recovery after a conversion which files it can trust.
 type Recovery struct {
