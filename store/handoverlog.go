@@ -6,6 +6,7 @@ package store
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"slices"
 
@@ -24,8 +25,14 @@ func openOfflineLog(fsys vfs.FS, config any) (handover.Log, error) {
 	if err := checkFeatures(fsys, &cfg); err != nil {
 		return nil, err
 	}
-	l := offlineLog{newChecker(fsys, cfg, func(Finding) {})}
-	if err := l.openLog(); err != nil {
+	var damage error // the messages of a skipped file would be taken for expired
+	l := offlineLog{newChecker(fsys, cfg, func(f Finding) {
+		if f.Damage && damage == nil {
+			damage = fmt.Errorf("%s: %s", f.File, f.Text)
+		}
+	})}
+	err := l.openLog()
+	if err = cmp.Or(err, damage); err != nil {
 		l.close()
 		return nil, err
 	}

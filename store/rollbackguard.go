@@ -51,18 +51,19 @@ func (s *Store) updateRollbackGuard() {
 	}
 }
 
-// backUpDelayOffsets keeps a copy of the delay offsets beside the guard. When Java exits because of the guard, it
-// overwrites their file and its backup with an empty table.
-func (s *Store) backUpDelayOffsets() {
+// backUpProgress keeps a copy of the delay offsets and the timer checkpoint beside the guard. When Java exits because of
+// the guard, it resets these files.
+func (s *Store) backUpProgress() {
 	if s.config().StoreType != rocksDBStoreType && !holdsGuard(s.deps.FS, path.Join(s.root, rollbackGuardDir)) {
 		return
 	}
-	const name = "delayOffset.json"
-	text, err := vfs.ReadFile(s.deps.FS, path.Join(s.root, "config", name))
-	if err == nil {
-		err = vfs.WriteFileAtomic(s.Files(), path.Join(s.root, rollbackGuardDir, name), text)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.deps.Log.Warn().Err(err).Msg("failed to back up the delay offsets for a rollback to Apache RocketMQ")
+	for _, name := range []string{"delayOffset.json", "timercheck"} {
+		b, err := vfs.ReadFile(s.deps.FS, path.Join(s.root, "config", name))
+		if err == nil {
+			err = vfs.WriteFileAtomic(s.Files(), path.Join(s.root, rollbackGuardDir, name), b)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.deps.Log.Warn().Err(err).Str("file", name).Msg("failed to back up a file for a rollback to Apache RocketMQ")
+		}
 	}
 }

@@ -326,7 +326,7 @@ func (s *Store) Close() error {
 		err = s.log.dledger.saveCheckpoint()
 	}
 	if err == nil {
-		s.backUpDelayOffsets()
+		s.backUpProgress()
 		err = vfs.Guard(s.markClean)
 	}
 	if err == nil {

@@ -281,7 +281,7 @@ var setups = []struct {
 	{name: "controller without address", change: keys("enableControllerMode=true"), problems: []string{"enableControllerMode=true needs controllerAddr"}},
 	{name: "controller with another identity", change: all(controllerMode, files("store/brokerIdentity", "Other#other#1")), problems: []string{"belongs to Broker other"}},
 	{name: "damaged RocksDB", change: all(keys("storeType=defaultRocksDB"), files("store/consumequeue/CURRENT", "x", "store/config/topics/CURRENT", "x")),
-		problems: []string{"config/topics/CURRENT"}},
+		problems: []string{"config/topics/CURRENT", "consumequeue/CURRENT"}},
 	{name: "LMQ", change: all(keys("enableLmq=true\nenableMultiDispatch=true"), remove("store/rocketd.mark"), files("store/config/lmqConsumerOffset.json", `{"offsetTable":{"a@b":{0:1}}}`))},
 	{name: "tiered storage", change: keys("messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore"), problems: []string{"messageStorePlugIn"}},
 	{name: "short segment", change: truncate(segment), problems: []string{segment}},
@@ -306,8 +306,8 @@ var setups = []struct {
 	{name: "everything", change: all(keys("authenticationEnable=true\nenableControllerMode=true\nfileReservedTime=-1\nbrokerPermission=9"), brokenACL, brokenTopics, brokenTimer,
 		truncate(segment), files("store/config/users/1.sst", "x", "store/batchconsumequeue/B/0/0", "x", "store/compaction/compactionLog/C/0/0", "x",
 			"store/config/topicQueueMapping.json", `{"topicQueueMappingInfoMap":{"S":{"bname":"a","hostedQueues":{0:[{"bname":"a","logicOffset":1000}]}}}}`)),
-		problems: []string{"authenticationEnable", "brokerPermission=9", "enableControllerMode", "fileReservedTime=-1", "ACL 2.0 users", "BatchCQ", "static topics", "COMPACTION",
-			segment, "topics.json", "plain_acl.yml", "timerlog"}},
+		problems: []string{"authenticationEnable", "brokerPermission=9", "enableControllerMode", "fileReservedTime=-1", "BatchCQ", "static topics", "COMPACTION",
+			segment, "config/users", "topics.json", "plain_acl.yml", "timerlog"}},
 }
 
 // The check changes nothing, lists every problem, and agrees with the real start, whose error is the check's first.

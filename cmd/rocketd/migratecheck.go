@@ -252,11 +252,6 @@ func (c *migrationCheck) attempt() (again bool) {
 	return again
 }
 
-// conversionError ends the check: without the database that it names, the others would only cause further errors.
-type conversionError struct{ error }
-
-func (e conversionError) Unwrap() error { return e.error }
-
 // start makes one dry run. assembled reports whether the configuration was accepted, so that the store was opened.
 func (c *migrationCheck) start(alsoHidden ...string) (d *dryRun, assembled bool, err error) {
 	d = c.newDryRun(alsoHidden...)
@@ -269,7 +264,7 @@ func (c *migrationCheck) start(alsoHidden ...string) (d *dryRun, assembled bool,
 		return d, false, err
 	}
 	if convertErr != nil {
-		return d, true, conversionError{convertErr}
+		return d, true, convertErr
 	}
 	return d, true, d.boot(b)
 }
@@ -333,9 +328,6 @@ func (c *migrationCheck) bypassFile(err error) (bypassed bool) {
 		c.ignorePermissions = true // report a permission error only once: usually all files have the same owner
 		return true
 	}
-	if _, ok := errors.AsType[conversionError](err); ok {
-		return false
-	}
 	text := err.Error()
 	name := storeEntryIn(text, c.store)
 	inCommitLog := slices.ContainsFunc(c.logPaths(), func(dir string) bool { return strings.Contains(text, dir) })
@@ -345,6 +337,12 @@ func (c *migrationCheck) bypassFile(err error) (bypassed bool) {
 	// hiding only the consume queues would force a full rebuild
 	case inCommitLog || strings.HasPrefix(name, "consumequeue"):
 		return c.hideMessages(name)
+	case slices.Contains(convert.ConfigDatabases, name): // they depend on each other
+		for _, dir := range convert.ConfigDatabases {
+			bypassed = c.hide(path.Join(c.store, dir)) || bypassed
+		}
+		c.incomplete = true
+		return bypassed
 	case name != "":
 		return c.hide(path.Join(c.store, name), path.Join(c.store, name+".bak"))
 	case strings.Contains(text, "ACL") && (c.cfg.ACLEnable || c.cfg.MigrateAuthFromV1Enabled):
@@ -372,7 +370,7 @@ func storeEntryIn(text, root string) string {
 func (c *migrationCheck) hideMessages(entry string) bool {
 	c.incomplete, c.cfg.ReadOnlyCommitLogStorePaths = true, ""
 	names := c.logPaths()
-	for _, name := range []string{"consumequeue", "consumequeue_ext", "index", "checkpoint", "abort", "rocketd.mark", "rocketd.queues", entry} {
+	for _, name := range []string{"consumequeue", "consumequeue_ext", "consumequeue_rocksdb", "index", "checkpoint", "abort", "rocketd.mark", "rocketd.queues", entry} {
 		if name != "" {
 			names = append(names, path.Join(c.store, name))
 		}

@@ -65,8 +65,10 @@ func TestMigrationInPlace(t *testing.T) {
 	steps.Expect(sh.Run(export + steps.Next("sh")))
 	send(t, sh, c, "rocketd")
 
-	sh.Run(Read(t, page, "Roll back").Next("sh"))
+	back := Read(t, page, "Roll back")
+	sh.Run(back.Next("sh"))
 	require.NoError(t, rocketd.Wait())
+	require.Contains(t, sh.Run(back.Next("sh")), "OK: start Apache RocketMQ")
 	require.NoError(t, c.Broker.Start())
 	require.Equal(t, []string{"java", "rocketd"}, bodies(t, c, "orders"))
 }

@@ -46,8 +46,8 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 }
 
 func checkBack(c *conversion) error {
-	for _, dir := range slices.Concat(metadataDirs, queueDirs) {
-		if c.isDatabase(dir) {
+	for _, dir := range slices.Concat(metadataDirs, queueDirs, []string{messagesDir, popsDir}) {
+		if c.isDatabase(dir) && (dir != messagesDir && dir != popsDir || c.hasData(dir)) { // Java creates these two without their keys
 			return fmt.Errorf("%s holds a RocksDB database, so Apache RocketMQ has used the store after rocketd, and there is nothing to prepare", c.path(dir))
 		}
 	}

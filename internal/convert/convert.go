@@ -99,7 +99,7 @@ func newConversion(ctx context.Context, o Options) *conversion {
 
 // needed reports whether any step may have work to do.
 func (c *conversion) needed() bool {
-	return c.exists(handover.StagingDir) || c.emptiedDelays() != nil ||
+	return c.exists(handover.StagingDir) || len(c.resetFiles()) > 0 ||
 		slices.ContainsFunc(slices.Concat(metadataDirs, queueDirs), c.isDatabase) ||
 		slices.ContainsFunc([]string{usersDir, aclsDir, "rocksdbstore", "kvStore"}, c.hasData) ||
 		c.exists("rocksdbstore/CURRENT") && c.exists(halfQueueDir) ||

@@ -167,6 +167,7 @@ func TestBadInputNamesTheFileAndChangesNothing(t *testing.T) {
 		{".sst", nil, editTables(func(s string) string { return s[:20] + "damage" + s[26:] })},
 		{"/store/config/acls/CURRENT", nil, remove(aclsDir + "/CURRENT")},
 		{"/store/config/consumerOffsets", nil, remove(offsetsDir)},
+		{"/store/commitlog/00000000000000016384", nil, func(j *javaStore) { j.write("commitlog/00000000000000016384", "short") }},
 		{"/store/commitlog ends at 0", nil, remove("commitlog")},
 		{"/store/batchconsumequeue holds", nil, func(j *javaStore) { j.write("batchconsumequeue/B/0/0", "entry") }},
 		{"/store/config/topics holds a RocksDB database that the configuration does not select", nil, func(j *javaStore) { j.Store.StoreType = "default" }},
@@ -251,12 +252,15 @@ func TestAStartOfJavaThatTheGuardRejectedIsUndone(t *testing.T) {
 	const delays = `{"offsetTable":{1:4}}`
 	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
 	j.write("config/delayOffset.json", delays)
+	j.write("config/timercheck", "progress")
 	j.requireServed(j.FS)
+	j.write("config/timercheck", string(make([]byte, 4096)))
 	j.write("config/delayOffset.json", `{"offsetTable":{}}`)
 	for _, dir := range []string{topicsDir, groupsDir, offsetsDir, usersDir} {
 		require.NoError(t, rocksdb.Write(j.FS, j.path(dir), families{rocksdb.Default: {"new": []byte("{}")}}))
 	}
 	j.requireServed(j.FS)
+	require.Equal(t, "progress", tree(t, j.FS, "/store")["/store/config/timercheck"])
 	require.Equal(t, delays, tree(t, j.FS, "/store")["/store/config/delayOffset.json"])
 }
 

@@ -38,6 +38,9 @@ const (
 // metadataDirs is in the order of precedence.
 var metadataDirs = []string{v2Dir, singleDir, topicsDir, groupsDir, offsetsDir}
 
+// ConfigDatabases lists the databases in the config directory, relative to the store's root.
+var ConfigDatabases = append([]string{usersDir, aclsDir}, metadataDirs...)
+
 // metadata has the contents of the three files.
 type metadata struct {
 	topics struct {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // rejected.go: cleans up after a start of Java that a rollback guard (store/rollbackguard.go) has stopped. Before it
-// exits, Java creates databases, which have nothing new, and empties the delay offsets.
+// exits, Java creates databases, which have nothing new, and resets the delay offsets and the timer checkpoint.
 
 package convert
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -13,23 +14,28 @@ import (
 	"rocketd/internal/handover"
 )
 
-const (
-	guardFile  = handover.GuardDir + "/CURRENT"
-	delaysFile = "config/delayOffset.json"
-)
+const guardFile = handover.GuardDir + "/CURRENT"
 
 func (c *conversion) hasGuard(dir string) bool { return handover.IsGuard(c.read(dir + "/CURRENT")) }
 
-// emptiedDelays returns the store's backup of the delay offsets if their file has been emptied, and otherwise nil.
-func (c *conversion) emptiedDelays() []byte {
-	var saved, current struct {
+func hasNoDelayOffsets(text []byte) bool {
+	var delays struct {
 		Offsets map[int32]int64 `json:"offsetTable"`
 	}
-	backup := c.read(handover.GuardDir + "/delayOffset.json")
-	if fastjson.Unmarshal(backup, &saved) != nil || len(saved.Offsets) == 0 || fastjson.Unmarshal(c.read(delaysFile), &current) != nil || len(current.Offsets) > 0 {
-		return nil
+	return fastjson.Unmarshal(text, &delays) == nil && len(delays.Offsets) == 0
+}
+
+func hasNoTimerProgress(b []byte) bool { return bytes.HasPrefix(b, make([]byte, timerNextAt+8)) }
+
+// resetFiles returns the files that Java has reset, with the contents of the store's backups.
+func (c *conversion) resetFiles() map[string][]byte {
+	files := map[string][]byte{}
+	for name, isReset := range map[string]func([]byte) bool{"delayOffset.json": hasNoDelayOffsets, "timercheck": hasNoTimerProgress} {
+		if backup := c.read(handover.GuardDir + "/" + name); len(backup) > 0 && !isReset(backup) && isReset(c.read("config/"+name)) {
+			files["config/"+name] = backup
+		}
 	}
-	return backup
+	return files
 }
 
 func discardRejectedStart(c *conversion) error {
@@ -48,11 +54,12 @@ func discardRejectedStart(c *conversion) error {
 		c.warn("Apache RocketMQ was started without `rocketd migrate back`; the databases that it created are not used, and are kept in %s: %s",
 			c.path(archiveDir), strings.Join(c.retired, ", "))
 	}
-	backup := c.emptiedDelays()
-	if backup == nil {
-		return nil
+	for name, backup := range c.resetFiles() {
+		c.warn("a failed start of Apache RocketMQ has reset %s; restoring it as of rocketd's last clean shutdown", c.path(name))
+		c.retireTable(name)
+		if err := c.stage(name, backup); err != nil {
+			return err
+		}
 	}
-	c.warn("a failed start of Apache RocketMQ has emptied %s; the offsets of rocketd's last clean shutdown are restored", c.path(delaysFile))
-	c.retireTable(delaysFile)
-	return c.stage(delaysFile, backup)
+	return nil
 }
