@@ -29,7 +29,7 @@ import (
 func convertOptions(cfg broker.Config, file string, log zerolog.Logger) convert.Options {
 	cfg, _ = cfg.WithDLedger(zerolog.Nop()) // the callers report an invalid configuration
 	return convert.Options{
-		FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: log.With().Str("part", "store").Logger(), Store: cfg.Config, Keys: propertiesOf(file),
+		FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: log.With().Str("part", "convert").Logger(), Store: cfg.Config, Keys: propertiesOf(file),
 		FixedMaster: cfg.BrokerRole != store.Slave && cfg.ElectionVoters == "" && !cfg.EnableControllerMode,
 	}
 }

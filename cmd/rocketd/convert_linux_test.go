@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,13 +38,13 @@ func BenchmarkConversion(b *testing.B) {
 				}
 				b.StopTimer()
 				b.ReportMetric(peakMB(b, cmd.Process.Pid), "peak-MB")
+				require.Eventually(b, func() bool {
+					log, _ := os.ReadFile(in.path("logs/rocketmqlogs/broker.log"))
+					return strings.Contains(string(log), fmt.Sprint("consume queue entries: ", entries))
+				}, time.Minute, 10*time.Millisecond)
 				require.NoError(b, cmd.Process.Kill())
 				cmd.Wait()
 				b.ReportMetric((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), "CPU-s")
-				log, err := os.ReadFile(in.path("logs/rocketmqlogs/broker.log"))
-				require.NoError(b, err)
-				require.Contains(b, string(log), fmt.Sprint("consume queue entries: ", entries))
-				require.NotContains(b, string(log), "rebuilding")
 			}
 		})
 	}

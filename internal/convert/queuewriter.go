@@ -171,7 +171,8 @@ func (w *queueWriter) closeFile() (err error) {
 // end completes the current queue, which must have an entry.
 func (w *queueWriter) end() error {
 	var base, files int64
-	if !w.light || w.next-w.first >= spillEntries || w.snapshotEntries >= int(w.c.Store.QueueTailMaxUnits) || w.pending[0] == blank {
+	snapshotFull := w.snapshotEntries >= w.c.Store.QueueTailMaxUnits*3/2 // what the store keeps in memory after a spill
+	if !w.light || w.next-w.first >= spillEntries || snapshotFull || w.pending[0] == blank {
 		if err := errors.Join(w.flush(), w.closeFile()); err != nil {
 			return err
 		}
