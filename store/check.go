@@ -98,7 +98,7 @@ func (c *checker) close() {
 
 // run checks every kind of file. The commit log comes first, because the other files are compared with it.
 func (c *checker) run(more []func(CheckDir) error) error {
-	if err := checkConverted(c.fs, c.root); err != nil {
+	if err := checkConverted(c.fs, c.root, unconvertedFiles); err != nil {
 		return err
 	}
 	if err := checkSupported(c.fs, &c.cfg); err != nil {

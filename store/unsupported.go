@@ -47,11 +47,14 @@ var (
 		"let consumers finish with the messages that are no longer on the local disk, then remove the key and config/tieredStoreMetadata.json"}
 )
 
-// unconvertedPaths lists what package convert handles before a Broker opens the store.
-var unconvertedPaths = []struct {
+// unconvertedPath is something that package convert handles before a Broker opens the store.
+type unconvertedPath struct {
 	dir  string // directory or file, relative to the root
 	live func(fsys vfs.FS, dir string) (bool, error)
-}{
+}
+
+// unconvertedFiles take the place of consume queue files and metadata files, which therefore cannot be checked.
+var unconvertedFiles = []unconvertedPath{
 	{handover.RetiringFile, vfs.Exists},
 	{handover.InstallingFile, vfs.Exists},
 	{"consumequeue", rocksDBExists},
@@ -61,6 +64,10 @@ var unconvertedPaths = []struct {
 	{"config/consumerOffsets", rocksDBExists},
 	{"config/metadata", rocksDBExists},
 	{"config/rdb", unguardedRocksDBExists},
+}
+
+// unconvertedState leaves those files complete.
+var unconvertedState = []unconvertedPath{
 	{"config/users", rocksDBHasData},
 	{"config/acls", rocksDBHasData},
 	{"rocksdbstore", rocksDBHasData},
@@ -131,7 +138,7 @@ func currentEntries(maps ...string) func(vfs.FS, string) (bool, error) {
 
 // checkSupported returns an error if the data directory holds unsupported data. It modifies nothing.
 func checkSupported(fsys vfs.FS, cfg *Config) error {
-	if err := checkConverted(fsys, cfg.StorePathRootDir); err != nil {
+	if err := checkConverted(fsys, cfg.StorePathRootDir, slices.Concat(unconvertedFiles, unconvertedState)); err != nil {
 		return err
 	}
 	if err := checkFeatures(fsys, cfg); err != nil {
@@ -140,9 +147,9 @@ func checkSupported(fsys vfs.FS, cfg *Config) error {
 	return checkRocksDBState(fsys, cfg, checkTopicsExported, checkDatabaseRemoved)
 }
 
-// checkConverted returns an error if the store has RocksDB data, without which its other files are incomplete.
-func checkConverted(fsys vfs.FS, root string) error {
-	for _, f := range unconvertedPaths {
+// checkConverted returns an error if one of the paths has RocksDB data.
+func checkConverted(fsys vfs.FS, root string, paths []unconvertedPath) error {
+	for _, f := range paths {
 		if live, err := f.live(fsys, path.Join(root, f.dir)); err != nil {
 			return err
 		} else if live {

@@ -3,6 +3,7 @@
 package store
 
 import (
+	"errors"
 	"os"
 	"path"
 	"path/filepath"
@@ -26,8 +27,9 @@ func TestUnconvertedRocksDBDataIsRejected(t *testing.T) {
 		require.NoError(t, fsys.MkdirAll(path.Dir(name)))
 		require.NoError(t, vfs.WriteFile(fsys, name, []byte("data")))
 		before := fsys.Clone()
-		_, checkErr := Check(fsys, cfg, func(Finding) {})
-		for _, err := range []error{openFail(t, fsys, cfg), checkErr, Repair(cfg, newDeps(fsys), true, func(Finding) {})} {
+		var found error
+		_, checkErr := Check(fsys, cfg, func(f Finding) { found = errors.New(f.Text) })
+		for _, err := range []error{openFail(t, fsys, cfg), errors.Join(checkErr, found), Repair(cfg, newDeps(fsys), true, func(Finding) {})} {
 			require.ErrorContains(t, err, path.Dir(name))
 			require.ErrorContains(t, err, "is not converted yet: start mqbroker")
 		}

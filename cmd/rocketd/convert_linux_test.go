@@ -97,3 +97,13 @@ func writeRocksDBQueues(in *installation, entries int) {
 	}
 	require.NoError(t, db.Close())
 }
+
+func TestMigrateCheckCountsQueuesThatExceedADryRun(t *testing.T) {
+	in := newInstallation(t)
+	writeRocksDBQueues(in, 2_100_000)
+	keys("storeType=defaultRocksDB\nenableLmq=true\nenableMultiDispatch=true")(in)
+	out, problems := in.check()
+	require.Empty(t, problems)
+	require.Contains(t, out, "light queues and lite topics: 100000\n  - consume queue entries: 2100000\n  - disk space: ")
+	require.Contains(t, out, "too large for a dry run")
+}

@@ -34,6 +34,7 @@ func TestRocketdServesWhatJavaServed(t *testing.T) {
 		{v1Keys, false}, {v1Keys, true}, {v1Keys + indexKeys, false}, {v1Keys + indexKeys, true},
 		{v1Keys + " useSingleRocksDBForAllConfigs=true useSeparateStorePathForRocksdbCQ=true", true},
 		{v1Keys + " configManagerVersion=v2", false},
+		{v1Keys + " dLegerSelfId=n0", false}, {v1Keys + " dLegerSelfId=n0", true},
 		{doubleKeys, false}, {doubleKeys + indexKeys, false},
 		{doubleKeys + " combineCQUseRocksdbForLmq=true", false},
 		{doubleKeys + " combineCQUseRocksdbForLmq=true useSeparateStorePathForRocksdbCQ=true rocksdbCQSelectiveDoubleWriteEnable=true", false},
@@ -229,12 +230,12 @@ func TestADryRunCountsLikeTheConversion(t *testing.T) {
 		require.NoError(t, start(t, o))
 		reports = append(reports, report)
 	}
-	real, err := Run(t.Context(), j.Options)
+	converted, err := Run(t.Context(), j.Options)
 	require.NoError(t, err)
-	require.Subset(t, real.Counts, []string{"users: 1", "ACLs: 1", "topics: 4", "consumer groups: 1", "consumer offsets: 3", "light queues and lite topics: 3"})
+	require.Subset(t, converted.Counts, []string{"users: 1", "ACLs: 1", "topics: 4", "consumer groups: 1", "consumer offsets: 3", "light queues and lite topics: 3"})
 	for _, report := range reports {
-		require.Equal(t, real.Counts, report.Counts)
-		require.Equal(t, real.Bytes, report.Bytes)
+		require.Equal(t, converted.Counts, report.Counts)
+		require.Equal(t, converted.Bytes, report.Bytes)
 	}
 }
 

@@ -62,6 +62,8 @@ func options(fsys vfs.FS, root, keys string) Options {
 		}
 	}
 	s := &o.Store
+	s.DLedgerSelfID = o.Keys["dLegerSelfId"]
+	s.DLedger = s.DLedgerSelfID != ""
 	s.StorePathRootDir, s.EnableLmq, s.EnableMultiDispatch = root, true, true
 	s.CommitLogFileSize, s.CommitLogAllocateStep, s.ConsumeQueueFileSize, s.MaxHashSlotNum, s.MaxIndexNum = 16<<10, 4096, 200*entryBytes, 50, 2000
 	return o
@@ -126,6 +128,9 @@ func newJavaStore(t testing.TB, o Options, killed bool, edit func(map[string]fam
 	var err error
 	j.open, err = openStore(o)
 	require.NoError(t, err)
+	if d := j.open.DLedger(); d != nil {
+		require.NoError(t, d.SetTerm(1, "n0"))
+	}
 	j.send(10, "Expired", expiredLite)
 	j.send(380, "T", bigLite)
 	j.send(4, "T", lite)
@@ -172,6 +177,9 @@ func newJavaStore(t testing.TB, o Options, killed bool, edit func(map[string]fam
 		require.NoError(t, rocksdb.Write(o.FS, j.path(dir), contents))
 	}
 	j.write(topicsFile, `{"topicConfigTable":{"Deleted":{}}}`) // from before the switch to RocksDB
+	if o.Store.DLedger {
+		j.write("dledger-n0/currterm", "currTerm=1\nvoteLeader=n0\n")
+	}
 	if killed {
 		j.write("abort", "1")
 	}
