@@ -82,7 +82,7 @@ var unsupportedPaths = []struct {
 }{
 	{"batchconsumequeue", filesExist, batchTopics},
 	{"config/topicQueueMapping.json", remappedTopicsExist, staticTopics},
-	{"compaction/compactionLog", filesExist, compactedTopics},
+	{"compaction/compactionLog", filesExist, unsupportedData{compactedTopics.what, topicsRemedy + ", then remove the directory compaction"}},
 	{"config/tieredStoreMetadata.json", currentEntries("commitLogFileSegmentTable"), tieredMessages},
 }
 

@@ -41,7 +41,7 @@ func TestUnsupportedJavaDataIsRejected(t *testing.T) {
 	const finish = "let consumers finish with those topics and delete them with Java"
 	for _, c := range []struct{ file, path, what, remedy string }{
 		{"batchconsumequeue/T/0/00000000000000000000", "batchconsumequeue", "queues of topics with queue.type=BatchCQ", finish},
-		{"compaction/compactionLog/T/0/00000000000000000000", "compaction/compactionLog", "messages of topics with cleanup.policy=COMPACTION", finish},
+		{"compaction/compactionLog/T/0/00000000000000000000", "compaction/compactionLog", "messages of topics with cleanup.policy=COMPACTION", finish + ", then remove the directory compaction"},
 		{"config/topicQueueMapping.json", "config/topicQueueMapping.json", "static topics with queues that were remapped between Brokers", finish},
 	} {
 		fsys, cfg, bodies := filled(t, 3)
