@@ -280,6 +280,9 @@ func DefaultConfig() Config {
 // rocksDBStoreType is accepted because the guides for lite topics set it. Java's databases are converted to files.
 const rocksDBStoreType = "defaultRocksDB"
 
+// hasRocksDBStoreType ignores case, as Java does.
+func (c *Config) hasRocksDBStoreType() bool { return strings.EqualFold(c.StoreType, rocksDBStoreType) }
+
 // LightQueuesEnabled reports whether records go to the light message queues that they name.
 func (c *Config) LightQueuesEnabled() bool { return c.EnableLmq && c.EnableMultiDispatch }
 
@@ -290,7 +293,7 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("storePathRootDir is empty")
 	case c.DLedger && (c.DLedgerSelfID == "" || strings.Contains(c.DLedgerSelfID, "/")):
 		return fmt.Errorf("dLegerSelfId=%s: a letter and a number are needed, such as n0", c.DLedgerSelfID)
-	case c.StoreType != "default" && c.StoreType != rocksDBStoreType:
+	case c.StoreType != "default" && !c.hasRocksDBStoreType():
 		return fmt.Errorf("storeType=%s is not supported: set storeType=default, with which the consume queues are rebuilt from the commit log", c.StoreType)
 	case c.CommitLogFileSize < minSegmentBytes || c.CommitLogFileSize > 1<<31-1:
 		return fmt.Errorf("mappedFileSizeCommitLog=%d is not between 1024 and 2147483647", c.CommitLogFileSize)

@@ -76,7 +76,6 @@ func (s *Store) load() error {
 	if err := r.openQueues(); err != nil {
 		return err
 	}
-	queuesIntact := !r.fullScan()
 	if err := r.openIndex(); err != nil {
 		return err
 	}
@@ -86,7 +85,7 @@ func (s *Store) load() error {
 	if err := r.begin(abort); err != nil {
 		return err
 	}
-	intact := r.shutdown == shutdownClean && (!r.fullScan() || r.afterConversion && queuesIntact)
+	intact := r.shutdown == shutdownClean && !r.fullScan() || r.converted.Clean
 	if err := r.run(); err != nil {
 		if r.logDamaged && !aborted && (r.list != nil || !r.invalidated) {
 			err = errors.Join(err, r.undo(abort))

@@ -40,7 +40,7 @@ func unguardedRocksDBExists(fsys vfs.FS, dir string) (bool, error) {
 func (s *Store) updateRollbackGuard() {
 	fsys, name := s.Files(), rollbackGuardPath(s.root)
 	var err error
-	switch wanted, exists := s.config().StoreType == rocksDBStoreType, hasRollbackGuard(s.deps.FS, s.root); {
+	switch wanted, exists := s.config().hasRocksDBStoreType(), hasRollbackGuard(s.deps.FS, s.root); {
 	case wanted && !exists:
 		err = errors.Join(vfs.MkdirAllSync(fsys, path.Dir(name)), vfs.WriteFileAtomic(fsys, name, []byte(rollbackGuardText)))
 	case exists && !wanted:
@@ -54,7 +54,7 @@ func (s *Store) updateRollbackGuard() {
 // backUpProgress keeps a copy of the delay offsets and the timer checkpoint beside the guard. When Java exits because of
 // the guard, it resets these files.
 func (s *Store) backUpProgress() {
-	if s.config().StoreType != rocksDBStoreType && !holdsGuard(s.deps.FS, path.Join(s.root, rollbackGuardDir)) {
+	if !s.config().hasRocksDBStoreType() && !holdsGuard(s.deps.FS, path.Join(s.root, rollbackGuardDir)) {
 		return
 	}
 	for _, name := range []string{"delayOffset.json", "timercheck"} {

@@ -155,7 +155,7 @@ func Open(cfg Config, deps Deps) (*Store, error) {
 	if cfg.EnableLmq != cfg.EnableMultiDispatch {
 		deps.Log.Warn().Msg("light message queues are disabled: they need both enableLmq=true and enableMultiDispatch=true")
 	}
-	if cfg.StoreType == rocksDBStoreType {
+	if cfg.hasRocksDBStoreType() {
 		deps.Log.Warn().Msg("storeType=defaultRocksDB has no effect: consume queues and metadata are stored in files; " +
 			"remove the key before a rollback to Apache RocketMQ, which would not read them (rocketd migrate back)")
 	}
@@ -191,6 +191,7 @@ func open(cfg Config, deps Deps, cacheLost bool) (*Store, error) {
 		return nil, err
 	}
 	s.updateRollbackGuard()
+	s.backUpProgress()
 	s.checkDisk(s.config())
 	s.register(s.deps.Metrics)
 	return s, nil

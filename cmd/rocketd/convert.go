@@ -78,6 +78,7 @@ func migrateBack(o *options, w io.Writer) error {
 	cfg, _, err := o.brokerConfig(p, nil, false)
 	if err == nil {
 		_, err = cfg.WithDLedger(p.log)
+		err = errors.Join(err, requireOwner(cfg.StorePathRootDir+"/rocketd.mark"))
 	}
 	if err != nil {
 		return err

@@ -62,3 +62,14 @@ func TestMigrateBackAndForth(t *testing.T) {
 		require.Contains(t, string(out), "  - users: 1\n")
 	}
 }
+
+func TestMigrateBackRunsOnlyAsTheOwner(t *testing.T) {
+	in := newInstallation(t)
+	if mark := in.path("store/rocketd.mark"); os.Chown(mark, os.Geteuid()+1, -1) != nil { // only root may do that
+		require.NoError(t, os.Remove(mark))
+		require.NoError(t, os.Symlink("/", mark))
+	}
+	out, err := in.command("migrate", "back").CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "run the command as that user")
+}

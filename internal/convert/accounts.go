@@ -191,9 +191,6 @@ func convertAccounts(c *conversion) error {
 	if err != nil {
 		return err
 	}
-	if c.exists(accountsFile) {
-		c.warn("the users in %s replace those of an earlier run of rocketd, whose accounts.json is kept in %s", c.path(usersDir), c.path(archiveDir))
-	}
 	c.warn("Apache RocketMQ's database of users has clear-text passwords: delete it from %s once you have verified the migration", c.path(archiveDir))
 	c.retire(usersDir, aclsDir, accountsKey)
 	c.retireTable(accountsFile)
@@ -238,6 +235,9 @@ func (c *conversion) newAccounts(fsys vfs.FS, name string) *access.Accounts {
 
 // exportAccounts replaces accounts.json with Java's databases, so that the store has only one copy of the users.
 func exportAccounts(c *conversion) error {
+	if c.hasData(usersDir) {
+		return nil
+	}
 	accounts := c.newAccounts(c.FS, c.path(accountsFile))
 	if err := accounts.Load(); err != nil || len(accounts.Users("")) == 0 {
 		return err
@@ -261,9 +261,6 @@ func exportAccounts(c *conversion) error {
 	}
 	if t.err != nil {
 		return fmt.Errorf("%s: %w", accounts.Path, t.err)
-	}
-	if c.hasData(usersDir) && !slices.Contains(c.retired, usersDir) {
-		c.warn("rocketd's users replace those in %s, which are kept in %s", c.path(usersDir), c.path(archiveDir))
 	}
 	c.count(len(users), "users")
 	c.count(len(acls), "ACLs")

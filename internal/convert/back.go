@@ -32,7 +32,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 		return Report{}, errors.Join(c.failure, fmt.Errorf("rocketd has not used the store %s, so there is nothing to prepare: is storePathRootDir correct?", c.path("")))
 	}
 	var needsRecovery bool
-	err := c.run(discardRejectedStart, checkBack, checkImported, func(c *conversion) error {
+	err := c.run(discardRejectedStart, checkOneCopy, checkBack, checkImported, func(c *conversion) error {
 		needsRecovery = c.crashed && !c.log.JavaRanLast() || c.exists(handover.RecoveryFile)
 		return nil
 	})
@@ -40,7 +40,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 		err = c.recoverStore()
 	}
 	if err == nil {
-		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, exportAccounts, retireGuards)
+		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, exportAccounts)
 	}
 	return c.Report, err
 }
@@ -50,6 +50,9 @@ func checkBack(c *conversion) error {
 		if c.isDatabase(dir) && (dir != messagesDir && dir != popsDir || c.hasData(dir)) { // Java creates these two without their keys
 			return fmt.Errorf("%s holds a RocksDB database, so Apache RocketMQ has used the store after rocketd, and there is nothing to prepare", c.path(dir))
 		}
+	}
+	if len(c.Keys) == 0 && (c.hasGuard(handover.GuardDir) || c.hasGuard(v2Dir)) {
+		return fmt.Errorf("the store %s was configured for RocksDB: pass the configuration file that Apache RocketMQ will use with -c", c.path(""))
 	}
 	if c.Store.DLedger && c.crashed && !c.log.JavaRanLast() {
 		return fmt.Errorf("%s exists, but a DLedger member must have stopped cleanly: start rocketd, and stop it once it is in sync", c.path("abort"))
@@ -82,9 +85,6 @@ func (c *conversion) rocksDBKeys() (keys KeysError) {
 			keys = append(keys, key)
 		}
 	}
-	if c.on("timerRocksDBEnable") && c.on("timerStopEnqueue") { // Java's switchTimerEngine sets it
-		keys = append(keys, "timerStopEnqueue")
-	}
 	if StopsOnlyFileTimer(c.Keys) {
 		keys = append(keys, "timerStopEnqueue")
 	}
@@ -108,7 +108,11 @@ func (c *conversion) repairDir() store.RepairDir {
 // recoverStore leaves the store as after a clean shutdown. Java's own recovery would bring back deleted topics, and it
 // cannot read the snapshot of the light queues.
 func (c *conversion) recoverStore() error {
-	s, err := store.Open(c.Store, store.Deps{FS: c.FS, Clock: c.Clock, Log: c.Log})
+	cfg := c.Store
+	if string(c.read(guardFile)) == handover.GuardText {
+		cfg.StoreType = "defaultRocksDB" // keeps the guard
+	}
+	s, err := store.Open(cfg, store.Deps{FS: c.FS, Clock: c.Clock, Log: c.Log})
 	if err != nil {
 		return err
 	}
@@ -136,14 +140,5 @@ func (c *conversion) checkMappings(limit int) error {
 			c.path(queueDir), n, limit, 2*n)
 	}
 	c.check(err)
-	return nil
-}
-
-func retireGuards(c *conversion) error {
-	for _, dir := range []string{handover.GuardDir, v2Dir} {
-		if c.hasGuard(dir) {
-			c.retire(dir)
-		}
-	}
 	return nil
 }

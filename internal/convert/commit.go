@@ -9,10 +9,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/handover"
@@ -103,12 +103,8 @@ func (c *conversion) commit() error {
 	if !c.staged && len(c.retired) == 0 {
 		return nil
 	}
-	unwritten := c.laterBytes
-	if c.DryRunBytes > 0 {
-		unwritten = c.Bytes
-	}
-	if u, err := c.FS.Usage(c.path("")); err == nil && u.Total > 0 && u.Free < unwritten {
-		return fmt.Errorf("%s needs %d MiB more: %w", c.path(""), (unwritten-u.Free)>>20+1, syscall.ENOSPC)
+	if err := c.checkSpace(); err != nil {
+		return err
 	}
 	p := plan{Archive: path.Join(archiveDir, c.Clock.Now().UTC().Format("20060102T150405Z")), Retire: c.retired, Checkpoint: c.checkpoint()}
 	for c.exists(p.Archive) {
@@ -175,11 +171,24 @@ func (c *conversion) complete() error {
 }
 
 func (c *conversion) moveOriginals(names []string) error {
+	if err := errors.Join(vfs.MkdirAllSync(c.FS, c.Archive), c.installGuard(handover.GuardDir), c.installGuard(v2Dir)); err != nil {
+		return err
+	}
+	if c.FS == vfs.OS { // Java's files with the passwords are readable by all, and may have relied on their directory
+		if err := os.Chmod(c.Archive, 0o700); err != nil {
+			c.warn("other users may be able to read the originals: %v", err)
+		}
+	}
 	for _, name := range names {
 		from, to := c.path(name), path.Join(c.Archive, name)
 		err := vfs.MkdirAllSync(c.FS, path.Dir(to))
-		switch {
+		switch dir := strings.TrimSuffix(name, "/CURRENT"); {
 		case err != nil || !c.exists(name):
+		case (dir == handover.GuardDir || dir == v2Dir) && c.hasGuard(dir) || c.failure != nil:
+		case name == handover.GuardDir || name == v2Dir:
+			if err = errors.Join(move(c.FS, from, to), c.FS.SyncDir(path.Dir(to))); err == nil {
+				err = c.installGuard(name)
+			}
 		case strings.HasSuffix(name, "/"):
 			err = moveContents(c.FS, from, to)
 		default:
@@ -204,10 +213,13 @@ func (c *conversion) moveOriginals(names []string) error {
 	return c.FS.Rename(c.path(handover.RetiringFile), c.path(handover.InstallingFile))
 }
 
-func (c *conversion) install() error { return moveContents(c.FS, c.path(newDir), c.path("")) }
-
-// reserve counts disk space that the store takes after the conversion.
-func (c *conversion) reserve(bytes int64) {
-	c.Bytes += bytes
-	c.laterBytes += bytes
+// installGuard installs a staged guard as soon as its directory is free, so that Java does not start on a store whose
+// databases are partly moved.
+func (c *conversion) installGuard(dir string) error {
+	if staged := path.Join(newDir, dir); c.exists(staged) && !c.exists(dir) && c.failure == nil {
+		return moveContents(c.FS, c.path(staged), c.path(dir))
+	}
+	return nil
 }
+
+func (c *conversion) install() error { return moveContents(c.FS, c.path(newDir), c.path("")) }

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -27,7 +28,7 @@ import (
 )
 
 // steps run in this order.
-var steps = []func(*conversion) error{discardRejectedStart, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageTimersAndTransactions, stagePops, stageRecovery}
+var steps = []func(*conversion) error{discardRejectedStart, checkOneCopy, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageTimersAndTransactions, stagePops, stageRecovery}
 
 // Options describe a store and its Broker.
 type Options struct {
@@ -163,7 +164,9 @@ func (c *conversion) path(name string) string { return path.Join(c.Store.StorePa
 // on reports whether Java reads a key as true.
 func (c *conversion) on(key string) bool { return compat.ParseBool(c.Keys[key]) }
 
-func (c *conversion) rocksDBStoreType() bool { return c.Store.StoreType == "defaultRocksDB" }
+func (c *conversion) rocksDBStoreType() bool {
+	return strings.EqualFold(c.Store.StoreType, "defaultRocksDB")
+}
 
 // check remembers an error other than that of a missing file.
 func (c *conversion) check(err error) {

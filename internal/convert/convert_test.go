@@ -35,6 +35,7 @@ func TestRocketdServesWhatJavaServed(t *testing.T) {
 		{v1Keys + " useSingleRocksDBForAllConfigs=true useSeparateStorePathForRocksdbCQ=true", true},
 		{v1Keys + " configManagerVersion=v2", false},
 		{v1Keys + " dLegerSelfId=n0", false}, {v1Keys + " dLegerSelfId=n0", true},
+		{"storeType=defaultrocksdb", false},
 		{doubleKeys, false}, {doubleKeys + indexKeys, false},
 		{doubleKeys + " combineCQUseRocksdbForLmq=true", false},
 		{doubleKeys + " combineCQUseRocksdbForLmq=true useSeparateStorePathForRocksdbCQ=true rocksdbCQSelectiveDoubleWriteEnable=true", false},
@@ -50,6 +51,9 @@ func TestRocketdServesWhatJavaServed(t *testing.T) {
 				require.True(t, after[name] == contents || after[report.Archive+name[len(root):]] == contents, "%s is not kept", name)
 			}
 			require.NotContains(t, after[j.path(accountsFile)], "secret")
+			archive, err := os.Stat(report.Archive)
+			require.NoError(t, err)
+			require.Equal(t, os.FileMode(0o700), archive.Mode().Perm())
 			key, err := os.Stat(j.path(accountsKey))
 			require.NoError(t, err)
 			require.Equal(t, os.FileMode(0o600), key.Mode())
@@ -81,7 +85,7 @@ func atEveryStep(disk *vfs.Mem, do func(), check func(after *vfs.Mem, op vfs.Op)
 }
 
 func TestACrashAtAnyStepLosesNothing(t *testing.T) {
-	for keys, killed := range map[string]bool{v1Keys: true, v1Keys + " useSeparateStorePathForRocksdbCQ=true" + indexKeys: false} {
+	for keys, killed := range map[string]bool{v1Keys: true, v1Keys + " useSeparateStorePathForRocksdbCQ=true" + indexKeys: false, doubleKeys + indexKeys: false} {
 		disk := vfs.NewMem()
 		j := newJavaStore(t, options(disk, "/store", keys), killed, nil)
 		atEveryStep(disk, func() { require.NoError(t, start(t, j.Options)) }, func(after *vfs.Mem, op vfs.Op) { j.requireServed(after, "%s: %+v", keys, op) })
@@ -132,9 +136,87 @@ func (m mounts) Rename(from, to string) error {
 	return m.FS.Rename(from, to)
 }
 
+func (m mounts) Stat(name string) (vfs.Info, error) {
+	info, err := m.FS.Stat(name)
+	if strings.HasPrefix(name, "/store/"+queueDir) {
+		info.ID.Device++
+	}
+	return info, err
+}
+
 func TestDirectoriesMayBeOnOtherFileSystems(t *testing.T) {
-	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
-	j.requireServed(mounts{j.FS})
+	disk := vfs.NewMem()
+	j := newJavaStore(t, options(disk, "/store", v1Keys), false, nil)
+	small := disk.Clone()
+	require.NoError(t, vfs.WriteFile(small, j.path(queueDir+"/LOG"), []byte(strings.Repeat("x", 2<<20))))
+	small.SetCapacity(small.Used() + 1<<20)
+	before := tree(t, small, "/store")
+	require.ErrorIs(t, start(t, on(j.Options, mounts{small})), syscall.ENOSPC)
+	require.True(t, maps.Equal(before, tree(t, small, "/store")))
+
+	atEveryStep(disk, func() { require.NoError(t, start(t, on(j.Options, mounts{disk}))) }, func(after *vfs.Mem, op vfs.Op) { j.requireServed(mounts{after}, op) })
+}
+
+func TestJavaCannotUseAPartlyMovedStore(t *testing.T) {
+	disk := vfs.NewMem()
+	j := newJavaStore(t, options(disk, "/store", v1Keys), false, nil)
+	j.write("config/delayOffset.json", "delays")
+	disk.SetFault(func(op vfs.Op) error {
+		if strings.Contains(op.To, archiveDir) {
+			return syscall.EIO
+		}
+		return nil
+	})
+	require.ErrorContains(t, start(t, j.Options), "run rocketd again")
+	disk.SetFault(nil)
+	require.Equal(t, handover.GuardText, tree(t, disk, "/store")[j.path(guardFile)])
+	require.Equal(t, "delays", tree(t, disk, "/store")[j.path(handover.GuardDir+"/delayOffset.json")])
+	j.write("checkpoint", "changed by Java 5.3")
+	require.ErrorContains(t, start(t, j.Options), "another Broker has used the store")
+}
+
+func TestDoubleWriteKeepsTheFilesThatJavaReads(t *testing.T) {
+	o := options(vfs.NewMem(), "/store", doubleKeys+" combineAssignOffsetCQType=defaultRocksDB")
+	j := newJavaStore(t, o, false, func(all map[string]families) { clear(all[queueDir][rocksdb.Default]) })
+	j.requireServed(j.FS)
+}
+
+func TestATopicThatAKilledSlaveHadNotFetchedKeepsItsQueues(t *testing.T) {
+	for _, edit := range []func(map[string]families){
+		func(all map[string]families) {
+			all[offsetsDir][rocksdb.Default]["Deleted@g"] = []byte(`{"offsetTable":{0:1}}`)
+		},
+		func(all map[string]families) {
+			all[topicsDir]["kvDataVersion"]["kvDataVersionKey"] = []byte(`{"timestamp":1}`)
+		},
+	} {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), true, edit)
+		report, err := Run(t.Context(), j.Options)
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(report.Warnings, "\n"), "consume their messages: Deleted")
+		require.NotContains(t, tree(t, j.FS, "/store")[j.path(topicsFile)], "Deleted")
+	}
+}
+
+func TestTheOperatorChoosesBetweenTwoCopies(t *testing.T) {
+	for _, moved := range [][]string{{usersDir, aclsDir, v2Dir}, {accountsFile, topicsFile}} {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", doubleKeys), false, nil)
+		j.requireServed(j.FS)
+		require.NoError(t, vfs.RemoveAll(j.FS, j.path(v2Dir)))
+		for _, dir := range []string{usersDir, aclsDir, v2Dir} {
+			require.NoError(t, rocksdb.Write(j.FS, j.path(dir), j.databases[dir]))
+		}
+		require.NoError(t, j.FS.WriteFileAt(j.path("checkpoint"), []byte("java"), 28))
+		_, backErr := Back(t.Context(), j.Options, 100)
+		for _, err := range []error{backErr, start(t, j.Options)} {
+			require.ErrorContains(t, err, "move config/users, config/acls out of the store")
+			require.ErrorContains(t, err, "move config/rdb out of the store")
+		}
+		for _, name := range moved {
+			require.NoError(t, vfs.RemoveAll(j.FS, j.path(name)))
+		}
+		j.requireServed(j.FS)
+	}
 }
 
 func TestBadInputNamesTheFileAndChangesNothing(t *testing.T) {
@@ -169,6 +251,10 @@ func TestBadInputNamesTheFileAndChangesNothing(t *testing.T) {
 		{"/store/config/acls/CURRENT", nil, remove(aclsDir + "/CURRENT")},
 		{"/store/config/consumerOffsets", nil, remove(offsetsDir)},
 		{"/store/commitlog/00000000000000016384", nil, func(j *javaStore) { j.write("commitlog/00000000000000016384", "short") }},
+		{"/unmounted has no file", nil, func(j *javaStore) { j.Store.ReadOnlyCommitLogStorePaths = "/unmounted" }},
+		{"is damaged at 32768", func(all map[string]families) { all[queueDir] = families{} }, func(j *javaStore) {
+			require.NoError(t, j.FS.WriteFileAt(j.path("commitlog/00000000000000032768"), []byte("damaged"), 0))
+		}},
 		{"/store/commitlog ends at 0", nil, remove("commitlog")},
 		{"/store/batchconsumequeue holds", nil, func(j *javaStore) { j.write("batchconsumequeue/B/0/0", "entry") }},
 		{"/store/config/topics holds a RocksDB database that the configuration does not select", nil, func(j *javaStore) { j.Store.StoreType = "default" }},
@@ -265,7 +351,7 @@ func TestAStartOfJavaThatTheGuardRejectedIsUndone(t *testing.T) {
 	require.Equal(t, delays, tree(t, j.FS, "/store")["/store/config/delayOffset.json"])
 }
 
-func TestGuardsStayUntilBack(t *testing.T) {
+func TestGuardsOutlastBack(t *testing.T) {
 	j := newJavaStore(t, options(vfs.NewMem(), "/store", doubleKeys+" combineCQUseRocksdbForLmq=true"), false, nil)
 	j.requireServed(j.FS)
 	require.NoError(t, rocksdb.Write(j.FS, j.path(usersDir), families{rocksdb.Default: {"initial": []byte("{}")}})) // Java's failed start
@@ -275,7 +361,7 @@ func TestGuardsStayUntilBack(t *testing.T) {
 	require.NoError(t, err)
 	for _, guard := range []string{guardFile, v2Dir + "/CURRENT"} {
 		require.Equal(t, handover.ConvertedGuardText, before[j.path(guard)])
-		require.Empty(t, tree(t, j.FS, "/store")[j.path(guard)])
+		require.Equal(t, handover.ConvertedGuardText, tree(t, j.FS, "/store")[j.path(guard)])
 	}
 }
 
@@ -298,6 +384,9 @@ func TestBack(t *testing.T) {
 	before := tree(t, disk, "/store")
 	require.EqualError(t, back(on(j.Options, disk), 100), "storeType, indexRocksDBEnable, indexFileWriteEnable")
 	j.Options = options(disk, "/store", "")
+	withoutFile := j.Options
+	withoutFile.Keys = nil
+	require.ErrorContains(t, back(withoutFile, 100), "with -c")
 	withoutLight := j.Options
 	withoutLight.Store.EnableLmq = false
 	require.ErrorContains(t, back(withoutLight, 100), "set enableLmq=true")
@@ -306,10 +395,11 @@ func TestBack(t *testing.T) {
 
 	atEveryStep(disk, func() { require.NoError(t, back(j.Options, 100)) }, func(after *vfs.Mem, op vfs.Op) {
 		require.NoError(t, back(on(j.Options, after), 100), op)
-		for _, name := range []string{"abort", accountsFile, guardFile, handover.StagingDir} {
+		for _, name := range []string{"abort", accountsFile, handover.StagingDir} {
 			found, _ := vfs.Exists(after, j.path(name))
 			require.False(t, found, "%s: %+v", name, op)
 		}
+		require.Equal(t, handover.GuardText, tree(t, after, j.path(handover.GuardDir))[j.path(guardFile)])
 		for dir, want := range map[string][2]string{usersDir: {"app", appUser}, aclsDir: {"User:app", appACL}} {
 			db, err := rocksdb.Open(after, j.path(dir))
 			require.NoError(t, err, op)

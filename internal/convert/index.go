@@ -42,6 +42,7 @@ func dropIndex(c *conversion) error {
 	case c.crashed:
 		c.recovery.QueuedTo, err = c.log.Checkpointed()
 	default:
+		c.recovery.Clean = true
 		c.recovery.QueuedTo, err = c.log.Walk(c.log.LastFile(), func(*message.View) error { return nil })
 	}
 	return err

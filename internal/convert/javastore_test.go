@@ -54,7 +54,7 @@ func entryValue(phyOffset int64, size int32) []byte {
 }
 
 func options(fsys vfs.FS, root, keys string) Options {
-	o := Options{FS: fsys, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Store: store.DefaultConfig(), Keys: map[string]string{}, FixedMaster: true}
+	o := Options{FS: fsys, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Store: store.DefaultConfig(), Keys: map[string]string{"brokerName": "a"}, FixedMaster: true}
 	for pair := range strings.FieldsSeq(keys) {
 		key, value, _ := strings.Cut(pair, "=")
 		if o.Keys[key] = value; key == "storeType" {
@@ -176,7 +176,7 @@ func newJavaStore(t testing.TB, o Options, killed bool, edit func(map[string]fam
 	for dir, contents := range j.databases {
 		require.NoError(t, rocksdb.Write(o.FS, j.path(dir), contents))
 	}
-	j.write(topicsFile, `{"topicConfigTable":{"Deleted":{}}}`) // from before the switch to RocksDB
+	j.write(topicsFile, `{"dataVersion":{"counter":99},"topicConfigTable":{"Deleted":{}}}`) // from before the switch to RocksDB
 	if o.Store.DLedger {
 		j.write("dledger-n0/currterm", "currTerm=1\nvoteLeader=n0\n")
 	}
@@ -204,7 +204,7 @@ func (j *javaStore) addDatabases() {
 		topics[name] = fmt.Appendf(nil, `{"topicName":%q,"readQueueNums":3,"writeQueueNums":3,"perm":6}`, name)
 	}
 	offsets := map[string][]byte{"T@g": []byte(`{"offsetTable":{0:5}}`), "Expired@g": []byte(`{"offsetTable":{0:10}}`), lite + "@%LMQ%g": []byte(`{"offsetTable":{"0":2}}`)}
-	version := map[string][]byte{"kvDataVersionKey": []byte(`{"counter":9,"stateVersion":0,"timestamp":1}`)}
+	version := map[string][]byte{"kvDataVersionKey": []byte(`{"counter":9,"stateVersion":0,"timestamp":9000000000000}`)}
 	text := func(s string) string { return string([]byte{0, byte(len(s))}) + s }
 	switch {
 	case j.Keys["configManagerVersion"] != "":

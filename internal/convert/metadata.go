@@ -58,7 +58,7 @@ type metadata struct {
 		Light   map[string]int64           `json:"lmqOffsetTable,omitempty"`
 		Table   map[string]map[int32]int64 `json:"offsetTable"`
 	}
-	allTopics bool // v2 does not store system topics and automatically created ones
+	allTopics bool // Java stored each topic at once; v2 omits system topics and automatically created ones
 }
 
 func readMetadata(c *conversion) error {
@@ -75,7 +75,7 @@ func readMetadata(c *conversion) error {
 	case dir != v2Dir && !v1:
 		return c.notSelected(dir, "storeType=defaultRocksDB, without configManagerVersion=v2")
 	}
-	m := &metadata{allTopics: !v2}
+	m := &metadata{allTopics: !v2 && (c.Keys["realTimePersistRocksDBConfig"] == "" || c.on("realTimePersistRocksDBConfig"))}
 	m.topics.Table, m.groups.Table, m.groups.Forbidden = map[string]fastjson.Raw{}, map[string]fastjson.Raw{}, map[string]fastjson.Raw{}
 	m.topics.Removed, m.offsets.Light, m.offsets.Table = map[string]int64{}, map[string]int64{}, map[string]map[int32]int64{}
 	c.metadata = m
@@ -140,7 +140,11 @@ func (m *metadata) readV1(c *conversion, single bool) error {
 		if single {
 			dir, family, versions = singleDir, t.family, t.family+"Version"
 		}
-		err := c.scan(dir, family, t.add)
+		empty := true
+		err := c.scan(dir, family, func(key, value []byte) error {
+			empty = false
+			return t.add(key, value)
+		})
 		if err == nil {
 			err = c.scan(dir, versions, func(_, value []byte) error { return fastjson.Unmarshal(value, t.version) })
 		}
@@ -150,10 +154,14 @@ func (m *metadata) readV1(c *conversion, single bool) error {
 		if err != nil {
 			return err
 		}
-		// At its next start, Java would merge a newer JSON file into the database.
-		if fastjson.Unmarshal(c.read(t.file), t.fileContents) == nil && t.fileVersion.Counter > t.version.Counter {
+		// Java merges such a file at its start, but 5.3.0 and 5.3.1 do not, so it may be stale despite its version.
+		switch {
+		case fastjson.Unmarshal(c.read(t.file), t.fileContents) != nil || t.fileVersion.Counter <= t.version.Counter:
+		case empty:
 			*t.version = *t.fileVersion
 			t.merge()
+		default:
+			c.warn("%s has a higher data version than %s, but the configuration selects the database; the file is kept in %s", c.path(t.file), c.path(dir), c.path(archiveDir))
 		}
 	}
 	return nil

@@ -55,6 +55,8 @@ type queueReader struct {
 	covered, logEnd int64             // the database has the entries of the records below covered
 	firstAfter      map[queueID]int64 // the queue offset of each queue's first record from covered on
 	consumed        map[queueID]int64 // see findConsumed
+	newestMs        map[string]int64  // the store time of each topic's last record from covered on
+	hasOffsets      map[string]bool   // by topic
 	unlisted        map[string]bool   // topics that have messages, but no configuration
 }
 
@@ -72,8 +74,9 @@ func convertQueues(c *conversion) error {
 	case !c.rocksDBStoreType() && !c.on("rocksdbCQDoubleWriteEnable"):
 		return c.notSelected(dir, "storeType=defaultRocksDB or rocksdbCQDoubleWriteEnable=true")
 	}
-	// With double write, the store that assigns the offsets is complete. Selective double write requires that to be the files.
-	all := c.rocksDBStoreType() || strings.EqualFold(c.Keys["combineAssignOffsetCQType"], "defaultRocksDB")
+	// With double write, the database lacks the messages from before it was enabled. Use it only if Java relied on it alone.
+	inDatabase := func(key string) bool { return strings.EqualFold(c.Keys[key], "defaultRocksDB") }
+	all := c.rocksDBStoreType() || inDatabase("combineAssignOffsetCQType") && inDatabase("combineCQPreferCQType")
 	light := c.Store.LightQueuesEnabled() && (all || c.on("combineCQUseRocksdbForLmq"))
 	c.retireQueues(dir, all, light)
 	if !all && !light {
@@ -81,6 +84,13 @@ func convertQueues(c *conversion) error {
 		return nil
 	}
 	r := &queueReader{conversion: c, dir: dir, onlyLight: !all, firstAfter: map[queueID]int64{}, consumed: map[queueID]int64{}, unlisted: map[string]bool{}}
+	r.newestMs, r.hasOffsets = map[string]int64{}, map[string]bool{}
+	if c.metadata != nil {
+		for reader := range c.metadata.offsets.Table {
+			topic, _, _ := strings.Cut(reader, "@")
+			r.hasOffsets[topic] = true
+		}
+	}
 	if err := r.copyAll(); err != nil {
 		return err
 	}
@@ -88,10 +98,7 @@ func convertQueues(c *conversion) error {
 	if all {
 		c.recovery.QueuedTo = r.covered
 	}
-	if c.rocksDBStoreType() {
-		return c.stage(guardFile, []byte(handover.GuardText))
-	}
-	return c.stage(guardFile, []byte(handover.ConvertedGuardText))
+	return c.stageGuard()
 }
 
 // retireQueues retires the database, and the queue files that it supersedes.
@@ -116,7 +123,7 @@ func (r *queueReader) copyAll() (err error) {
 	if r.db, err = r.open(r.dir); err != nil {
 		return err
 	}
-	if err := r.readLogTail(); err != nil {
+	if err := errors.Join(r.checkLogPaths(), r.readLogTail()); err != nil {
 		return err
 	}
 	if r.out, err = newQueueWriter(r.conversion); err != nil {
@@ -135,10 +142,28 @@ func (r *queueReader) copyAll() (err error) {
 		r.warn("%d topics have consume queues, but Apache RocketMQ has not stored their configuration; unless you have deleted them, "+
 			"create them again to consume their messages: %s", len(names), strings.Join(names[:min(len(names), 20)], ", "))
 	}
+	if r.metadata != nil && len(r.metadata.topics.Removed) > 0 {
+		r.warn("dropping the consume queues of topics that Apache RocketMQ has deleted: %s", strings.Join(slices.Sorted(maps.Keys(r.metadata.topics.Removed)), ", "))
+	}
 	if r.Partial { // keeps the dry run from rebuilding the queues that were only counted
 		r.covered = r.logEnd
 	}
 	return r.out.finish(r.covered)
+}
+
+// checkLogPaths fails if the disk with the oldest commit log files may not be mounted. Their entries would be dropped
+// as expired.
+func (r *queueReader) checkLogPaths() error {
+	for _, dir := range append(r.Store.LogPaths(), strings.Split(r.Store.ReadOnlyCommitLogStorePaths, ",")...) {
+		if dir = strings.TrimSpace(dir); dir == "" || r.log.Min() == 0 {
+			continue
+		}
+		infos, err := r.FS.List(dir)
+		if r.check(err); len(infos) == 0 {
+			return fmt.Errorf("%s has no file of the commit log: is its disk mounted? If it is, remove the path from storePathCommitLog and readOnlyCommitLogStorePaths for the first start", dir)
+		}
+	}
+	return nil
 }
 
 // readLogTail reads the records that the database lacks. It has no write-ahead log, so a kill loses its latest changes.
@@ -151,7 +176,7 @@ func (r *queueReader) readLogTail() error {
 	if r.covered = v.number(8); found && v.end() != nil || r.covered < 0 {
 		return fmt.Errorf("%s: %s: %w", r.path(r.dir), checkpointTopic, errLayout)
 	}
-	records := 0
+	records, lastFile := 0, r.log.LastFile()
 	r.logEnd, err = r.log.Walk(r.covered, func(v *message.View) error {
 		if records++; message.Queued(v.SysFlag) {
 			r.noteRecord(v)
@@ -160,6 +185,10 @@ func (r *queueReader) readLogTail() error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.logEnd < lastFile {
+		return fmt.Errorf("the commit log in %s is damaged at %d, before its last file: restore it (docs/backup.md) or, after a power loss, start and stop Apache RocketMQ once",
+			strings.Join(r.Store.LogPaths(), ", "), r.logEnd)
 	}
 	// A power loss or DLedger can shorten the commit log. Beside a running Broker, its newest file may be unknown.
 	if r.covered > r.logEnd && (r.logEnd == 0 || !r.crashed && !r.Store.DLedger) {
@@ -171,7 +200,7 @@ func (r *queueReader) readLogTail() error {
 	}
 	r.covered = max(min(r.covered, r.logEnd), r.log.Min())
 	for q := range r.firstAfter {
-		r.checkDeleted(q)
+		r.checkDeleted(q, -1)
 	}
 	if records > 0 {
 		r.count(records, "messages to add to the consume queues from the commit log")
@@ -187,6 +216,7 @@ func (r *queueReader) noteRecord(v *message.View) {
 		}
 	}
 	topic, properties := string(v.Topic), string(v.Properties)
+	r.newestMs[topic] = v.StoreTimestampMs
 	note(queueID{topic, v.QueueID}, v.QueueOffset)
 	names, listed := message.Property(properties, message.PropInnerMultiDispatch)
 	if !listed || isInternal(topic) || message.IsRetryTopic(topic) || message.IsDLQTopic(topic) { // these repeat old offsets
@@ -224,7 +254,7 @@ func (r *queueReader) findConsumed() {
 
 // checkDeleted reports whether a queue is left from a topic whose deletion the database has lost in a kill. It records
 // that deletion, so that the Broker also drops the queues that recovery rebuilds.
-func (r *queueReader) checkDeleted(q queueID) bool {
+func (r *queueReader) checkDeleted(q queueID, lastPhy int64) bool {
 	topic, lite := message.LiteParent(q.topic)
 	if !lite {
 		topic = q.topic
@@ -233,7 +263,14 @@ func (r *queueReader) checkDeleted(q queueID) bool {
 	if m == nil || m.topics.Table[topic] != nil || isInternal(topic) || q.isLight() && !lite {
 		return false
 	}
-	if r.crashed && r.FixedMaster && m.allTopics {
+	// Java may have run as a slave that had yet to fetch the topic. A deletion removes the consumer offsets, and changes
+	// the table's version after the last message.
+	lastMs := r.newestMs[topic]
+	if v := new(message.View); lastMs == 0 && r.log.Record(lastPhy, v) == nil {
+		lastMs = v.StoreTimestampMs
+	}
+	_, removed := m.topics.Removed[topic]
+	if removed || r.crashed && r.FixedMaster && m.allTopics && !r.unlisted[topic] && !r.hasOffsets[topic] && lastMs < m.topics.Version.TimestampMs {
 		m.topics.Removed[topic] = r.logEnd
 		return true
 	}
@@ -267,7 +304,7 @@ func (r *queueReader) copyQueue(q queueID, end, lastPhy int64) error {
 	if first, ok := r.firstAfter[q]; ok && first < end { // the queue was deleted or truncated, and then continued
 		end, lastPhy = first, 0
 	}
-	if end <= 0 || r.onlyLight && !q.isLight() || r.checkDeleted(q) {
+	if end <= 0 || r.onlyLight && !q.isLight() || r.checkDeleted(q, lastPhy) {
 		return nil
 	}
 	light := q.isLight() && r.Store.LightQueuesEnabled()

@@ -7,6 +7,8 @@ package convert
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -55,11 +57,44 @@ func discardRejectedStart(c *conversion) error {
 			c.path(archiveDir), strings.Join(c.retired, ", "))
 	}
 	for name, backup := range c.resetFiles() {
-		c.warn("a failed start of Apache RocketMQ has reset %s; restoring it as of rocketd's last clean shutdown", c.path(name))
+		c.warn("a failed start of Apache RocketMQ has reset %s; restoring it as of rocketd's last start or clean shutdown", c.path(name))
 		c.retireTable(name)
 		if err := c.stage(name, backup); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// stageGuard stages the guard of the consume queues, with the backups that the store keeps up to date from then on.
+func (c *conversion) stageGuard() error {
+	text := handover.ConvertedGuardText
+	if c.rocksDBStoreType() {
+		text = handover.GuardText
+	}
+	err := c.stage(guardFile, []byte(text))
+	for _, name := range []string{"delayOffset.json", "timercheck"} {
+		if b := c.read("config/" + name); b != nil {
+			err = errors.Join(err, c.stage(handover.GuardDir+"/"+name, b))
+		}
+	}
+	return err
+}
+
+// checkOneCopy fails if no guard has kept Java from creating databases beside rocketd's files. Only the operator knows
+// which copy is current.
+func checkOneCopy(c *conversion) (err error) {
+	conflict := func(what, file string, dirs ...string) {
+		databases := strings.Replace(strings.Join(dirs, ", ")+" ", queueDir+" ", "the files (not the subdirectories) in "+queueDir+" ", 1)
+		err = errors.Join(err, fmt.Errorf("%s and RocksDB both have %s, because Apache RocketMQ has created its databases after rocketd used the store. "+
+			"To continue with the file, move %sout of the store; to continue with the databases, move the file out", c.path(file), what, databases))
+	}
+	if c.isDatabase(usersDir) && c.hasData(usersDir) && bytes.Contains(c.read(accountsFile), []byte(`"username"`)) {
+		conflict("users", accountsFile, usersDir, aclsDir)
+	}
+	if slices.ContainsFunc(metadataDirs, c.isDatabase) && c.exists("rocketd.mark") && c.exists(topicsFile) {
+		dirs := slices.Concat(metadataDirs, []string{handover.GuardDir, queueDir})
+		conflict("topics, with their groups and offsets", topicsFile, slices.DeleteFunc(dirs, func(dir string) bool { return !c.isDatabase(dir) })...)
+	}
+	return err
 }

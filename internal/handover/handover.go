@@ -23,7 +23,7 @@ const (
 )
 
 // A rollback guard is a file CURRENT that Java cannot open. Its text distinguishes it from a database, so it is a part of
-// the format. The store maintains the one with GuardText; those with ConvertedGuardText stay until `migrate back`.
+// the format. The store maintains the one with GuardText; those with ConvertedGuardText are permanent.
 const (
 	GuardText          = "rocketd keeps this store's consume queues in files. Remove storeType from broker.conf before you start Apache RocketMQ.\n"
 	ConvertedGuardText = "rocketd has converted this database to files. Run `rocketd migrate back` before you start Apache RocketMQ.\n"
@@ -40,6 +40,7 @@ type Recovery struct {
 	// belongs to a deleted topic.
 	QueuedTo int64 `json:"queuedTo"`
 	Queues   bool  `json:"queues"` // the conversion has written the consume queue files
+	Clean    bool  `json:"clean"`  // the queue files are as Java's clean shutdown left them
 	Light    bool  `json:"light"`  // the conversion has written rocketd.light
 }
 
