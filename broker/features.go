@@ -64,7 +64,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		features = append(features, timerFeature(b.timer, masterTimer))
 	}
 	imports, err := unfinished.Load(unfinished.Deps{
-		Store: b.store, Root: cfg.StorePathRootDir, Host: b.storeHost, HalfStored: b.transactions.Stored, WritePop: b.pops.Import, Clock: b.clock, Log: b.log,
+		Store: b.store, Slave: cfg.BrokerRole == store.Slave, Root: cfg.StorePathRootDir, Host: b.storeHost,
+		HalfStored: b.transactions.Stored, WritePop: b.pops.Import, Clock: b.clock, Log: b.log,
 	})
 	if err != nil {
 		return err

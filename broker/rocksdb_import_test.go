@@ -143,6 +143,20 @@ func TestATimerThatAJavaSlaveHasPassedIsImported(t *testing.T) {
 	require.Equal(t, []string{"m"}, j.bodies("T"))
 }
 
+func TestAReplicaImportsTheTimersThatItsMasterWasLateFor(t *testing.T) {
+	j := newJavaState(t)
+	for _, body := range []string{"delivered", "late"} {
+		j.keys[string(int64Bytes(j.startMs-60_000))+body] = append(make([]byte, 4), int64Bytes(j.put(message.TimerTopic, body, j.due(-60)).PhyOffset)...)
+	}
+	j.put("T", "delivered", j.due(-60))
+	j.keys["sys_topic_scan_offset_checkpoint"], j.keys["timeline_checkpoint"], j.keys["replica"] = int64Bytes(2), int64Bytes(j.startMs), nil
+	j.convert(pending.Timers)
+	j.afterEachCrash(func() {
+		j.pass(2 * time.Second)
+		require.Equal(t, []string{"delivered", "late"}, j.bodies("T"))
+	})
+}
+
 // A new slave has no database, and enqueues each of Java's hourly copies.
 func TestCopiesRolledByTheRocksDBTimerAreDeliveredOnce(t *testing.T) {
 	j := newJavaState(t)
@@ -216,5 +230,44 @@ func TestPopsFromRocksDBAreRedeliveredUnlessAcknowledged(t *testing.T) {
 			retries = append(retries, fmt.Sprint(string(m.Body), m.ReconsumeTimes))
 		}
 		require.ElementsMatch(t, []string{"unacked1", "suspended0"}, retries)
+	})
+}
+
+func TestAFailoverRepeatsNoImportFromRocksDB(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMachines(t)
+		for _, m := range g.members {
+			m.configure = func(c *Config) { c.TimerStopEnqueue = true }
+			g.start(m)
+		}
+		state := func(m *liveMember) *javaState {
+			return &javaState{popModel: &popModel{t: t, b: &liveBroker{t: t, Broker: m.current.Load()}}, startMs: time.Now().Unix() * 1000}
+		}
+		j := state(g.master("<one>"))
+		j.put(pending.HalfTopic, "open", "PGROUP=P")
+		j.put(message.TimerTopic, "scheduled", j.due(120))
+		g.requireSameLog("scheduled")
+		for _, m := range g.members {
+			m.stop()
+			require.NoError(t, rocksdb.Write(m.disk, m.dir+"/rocksdb.pending/timer-1", nil))
+			require.NoError(t, rocksdb.Write(m.disk, m.dir+"/rocksdb.pending/trans-1", nil))
+			require.NoError(t, rocksdb.Write(m.disk, m.dir+"/rocksdb.pending/popState-1", map[string]map[string][]byte{pending.Pops: {"k": []byte(`{"groupId":"G","topicId":"T"}`)}}))
+		}
+		for _, m := range g.members {
+			m.configure, m.logs = func(c *Config) { c.TransactionCheckInterval = 3_600_000 }, new(logBuffer)
+			g.start(m)
+		}
+		first := g.master("<two>")
+		testkit.Eventually(t, func() bool { return first.logs.contains(`"now":3`) }, "all are in sync")
+		g.requireSameLog(pending.PropImported)
+		first.stop()
+		second := g.master("<three>")
+		time.Sleep(2 * time.Minute)
+		require.True(t, second.logs.contains(`"scheduledMessages":1`))
+		require.True(t, second.logs.contains("make it the master once"))
+		require.True(t, second.logs.contains("imported the unacknowledged pops"))
+		require.NoDirExists(t, second.dir+"/rocksdb.pending")
+		require.Equal(t, []string{"open"}, state(second).bodies(message.HalfTopic))
+		require.Equal(t, 1, strings.Count(fmt.Sprint(state(second).bodies("T")), "scheduled"))
 	})
 }

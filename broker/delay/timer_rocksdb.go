@@ -2,7 +2,7 @@
 
 // timer_rocksdb.go: imports the scheduled messages that Java kept in RocksDB (timerRocksDBEnable) into the timer log and
 // the wheel. It appends nothing to the commit log, so each replica imports its own. An interrupted import is repeated.
-// See docs/format/timer.md. Java: TimerMessageRocksDBStore, Timeline.
+// See docs/format/rocksdb.md. Java: TimerMessageRocksDBStore, Timeline.
 
 package delay
 
@@ -25,6 +25,8 @@ const (
 	maxEarlyMs = 10_000
 	// importSearchBytes is added to maxSearchBytes, because a killed Java loses minutes of its delivery progress.
 	importSearchBytes = 1 << 30
+	// progressReads is the number of messages that the import reads between two lines of the server log.
+	progressReads = 500_000
 )
 
 func (t *Timer) importRocksDB() error {
@@ -53,19 +55,22 @@ type rocksDBKey struct {
 
 type timerImport struct {
 	*Timer
-	candidates []int64              // the commit log offsets of the messages that may be waiting
-	replacedBy map[rocksDBKey]int64 // the commit log offset of the newest rolled copy; MaxInt64 after a recall
-	delivered  copySearch
-	lastPhy    int64 // the commit log offset in the last timer log entry
-	imported   int
+	candidates      []int64              // the commit log offsets of the messages that may be waiting
+	replacedBy      map[rocksDBKey]int64 // the commit log offset of the newest rolled copy; MaxInt64 after a recall
+	delivered       copySearch
+	lastPhy         int64 // the commit log offset in the last timer log entry
+	imported, reads int
 }
 
 func (i *timerImport) run(state pending.TimerState) error {
 	// Java also passes a timer whose delivery has failed, as on a slave or during a shutdown.
 	deliveredMs := min(state.DeliveredMs, i.lastStoreMs())
+	var passed []int64
 	for _, timer := range state.Timers {
 		if timer.DueMs >= deliveredMs {
 			i.candidates = append(i.candidates, timer.PhyOffset)
+		} else if state.Replica {
+			passed = append(passed, timer.PhyOffset)
 		}
 	}
 	low, end, _ := i.log.QueueRange(message.TimerTopic, 0)
@@ -75,22 +80,7 @@ func (i *timerImport) run(state pending.TimerState) error {
 		}
 	}
 	slices.Sort(i.candidates)
-	i.candidates = slices.Compact(i.candidates)
-	logged := make([]bool, len(i.candidates)) // by Java's file timer, or by an interrupted import
-	_, err := i.entries.walk(i.entries.begin(), func(_ int64, e *logEntry) bool {
-		if at, found := slices.BinarySearch(i.candidates, e.phyOffset); found {
-			logged[at] = true
-		}
-		i.lastPhy = e.phyOffset
-		return true
-	})
-	i.retentionMs = i.limits().Retention.Milliseconds()
-	i.delivered = copySearch{log: i.log, logEnd: i.log.Marks().Appended, queues: map[realQueue]*queueCopies{}, readBytes: -importSearchBytes, byRocksDB: true}
-	for at := 0; at < len(logged) && err == nil; at++ {
-		if !logged[at] {
-			err = i.add(i.candidates[at])
-		}
-	}
+	err := i.addAll(passed)
 	if err == nil && end > low {
 		err = i.markLast(end - 1)
 	}
@@ -106,6 +96,40 @@ func (i *timerImport) run(state pending.TimerState) error {
 	return i.awaitSave()
 }
 
+// addAll adds the candidates. It then checks the timers that a slave has passed, newest first, as far back as the search
+// for their copies reaches.
+func (i *timerImport) addAll(passed []int64) error {
+	all := slices.Concat(i.candidates, passed)
+	slices.Sort(all)
+	done := make([]bool, len(all))
+	claim := func(phyOffset int64) (first bool) {
+		if at, found := slices.BinarySearch(all, phyOffset); found {
+			first, done[at] = !done[at], true
+		}
+		return first
+	}
+	_, err := i.entries.walk(i.entries.begin(), func(_ int64, e *logEntry) bool {
+		claim(e.phyOffset) // Java's file timer or an interrupted import has added it
+		i.lastPhy = e.phyOffset
+		return true
+	})
+	i.retentionMs = i.limits().Retention.Milliseconds()
+	i.delivered = copySearch{log: i.log, logEnd: i.log.Marks().Appended, queues: map[realQueue]*queueCopies{}, readBytes: -importSearchBytes, byRocksDB: true}
+	for _, phyOffset := range i.candidates {
+		if err == nil && claim(phyOffset) {
+			err = i.add(phyOffset, false)
+		}
+	}
+	for _, phyOffset := range slices.Backward(passed) {
+		if err == nil && !i.searchEnded() && claim(phyOffset) {
+			err = i.add(phyOffset, true)
+		}
+	}
+	return err
+}
+
+func (i *timerImport) searchEnded() bool { return i.delivered.readBytes >= maxSearchBytes }
+
 // lastStoreMs returns the store time of the last record in the commit log, or MaxInt64 if it is unknown.
 func (t *Timer) lastStoreMs() int64 {
 	if log, ok := t.log.(interface{ LastRecord() ([]byte, int64, error) }); ok {
@@ -118,6 +142,9 @@ func (t *Timer) lastStoreMs() int64 {
 
 // read returns the scheduled message at a commit log offset, or nil if it has expired or was truncated.
 func (i *timerImport) read(phyOffset int64) (m *message.Message, dueMs int64, err error) {
+	if i.reads++; i.reads%progressReads == 0 {
+		i.logger.Info().Int("read", i.reads).Msg("importing the scheduled messages that were in RocksDB")
+	}
 	if m, err = i.log.Message(phyOffset); errors.Is(err, store.ErrNotFound) {
 		return nil, 0, nil
 	} else if err != nil {
@@ -160,10 +187,10 @@ func (i *timerImport) readUnscanned(offset int64) error {
 
 // add puts a candidate into the wheel unless it is recalled, rolled or delivered. A recall is added too, because its
 // target may be in the wheel already.
-func (i *timerImport) add(phyOffset int64) error {
+func (i *timerImport) add(phyOffset int64, passed bool) error {
 	m, dueMs, err := i.read(phyOffset)
 	if m == nil {
-		if err == nil {
+		if err == nil && !passed {
 			i.logSkipped(phyOffset, "the message is no longer in the commit log")
 		}
 		return err
@@ -171,7 +198,7 @@ func (i *timerImport) add(phyOffset int64) error {
 	// An overdue message joins the next slot. Going back to its own would deliver Java's old slots again.
 	nowMs := i.floor(i.readMs)
 	_, isRecall := m.Property(message.PropTimerDelUniqKey)
-	if isRecall && dueMs < nowMs || !isRecall && (i.replacedBy[rocksDBKey{dueMs, m.UniqKey()}] > phyOffset || i.wasDelivered(m)) {
+	if isRecall && dueMs < nowMs || !isRecall && (i.replacedBy[rocksDBKey{dueMs, m.UniqKey()}] > phyOffset || i.wasDelivered(m)) || passed && i.searchEnded() {
 		return nil
 	}
 	if err := i.addToWheel(m, phyOffset, m.StoreSize, max(dueMs, nowMs), nowMs); err != nil {

@@ -215,6 +215,9 @@ func (c *conversion) open(dir string) (*rocksdb.DB, error) {
 	if err == nil {
 		c.databases[dir] = db
 	}
+	if err == nil && !c.crashed {
+		err = db.CheckClosed()
+	}
 	return db, err
 }
 

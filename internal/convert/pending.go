@@ -38,6 +38,11 @@ func decode[T any](c *conversion, dir string, decoder func(*rocksdb.DB) (T, erro
 	if err != nil {
 		return state, err
 	}
+	keys := 0
+	db.OnKey = func() error {
+		keys++
+		return c.progress(dir, keys)
+	}
 	if state, err = decoder(db); err != nil {
 		err = fmt.Errorf("%s: %w", c.path(dir), err)
 	}
@@ -45,6 +50,10 @@ func decode[T any](c *conversion, dir string, decoder func(*rocksdb.DB) (T, erro
 }
 
 func stageTimersAndTransactions(c *conversion) error {
+	if !c.FixedMaster && slices.ContainsFunc([]string{"timerRocksDBEnable", "transRocksDBEnable", "popConsumerKVServiceEnable"}, c.on) {
+		c.warn("rocketd does not replicate from an Apache RocketMQ master with timers, transactions or pops in RocksDB: " +
+			"stop the slaves and then the master, and start rocketd on the old master first (docs/migration.md)")
+	}
 	// After a kill the database may be empty. The Broker then finds everything in the commit log.
 	recoverable := c.exists(messagesDir+"/CURRENT") && c.log.JavaRanLast() && !c.log.DiscardAccepted()
 	hasTimers := recoverable && c.on("timerRocksDBEnable")
@@ -157,7 +166,7 @@ func (c *conversion) stageFamily(dir, family string) error {
 		return err
 	}
 	staged := c.stagedPath(name)
-	if err := pending.Copy(c.databases[dir], family, c.fileTimerNext(), c.FS, staged); err != nil {
+	if err := pending.Copy(c.databases[dir], family, pending.Origin{FileTimerNext: c.fileTimerNext(), Replica: !c.FixedMaster}, c.FS, staged); err != nil {
 		return err
 	}
 	infos, err := c.FS.List(staged)

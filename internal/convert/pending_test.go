@@ -3,6 +3,7 @@
 package convert
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -96,4 +97,36 @@ func TestAnInvalidPendingRecordChangesNothing(t *testing.T) {
 		require.ErrorContains(t, start(t, o), dir+`: invalid record "k"`)
 		require.Equal(t, before, tree(t, o.FS, "/store"))
 	}
+}
+
+func TestAReplicaIsRecordedAndWarnedOfTheOrder(t *testing.T) {
+	o := killedWithPending(t, "timerRocksDBEnable=true")
+	o.FixedMaster = false
+	report, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(report.Warnings), "the old master first")
+	state, err := pending.Read(o.FS, "/store/rocksdb.pending/timer-1", pending.DecodeTimers)
+	require.NoError(t, err)
+	require.True(t, state.Replica)
+}
+
+func TestALostEndOfADatabaseOrASignalStopsTheConversion(t *testing.T) {
+	o, pops := killedWithPending(t, ""), map[string][]byte{}
+	for i := range 2000 {
+		pops[fmt.Sprint(i)] = []byte(`{"groupId":"G","topicId":"T"}`)
+	}
+	require.NoError(t, rocksdb.Write(o.FS, "/store/kvStore", families{pending.Pops: pops}))
+	const name = "/store/kvStore/MANIFEST-000001"
+	manifest, err := vfs.ReadFile(o.FS, name)
+	require.NoError(t, err)
+	require.NoError(t, vfs.WriteFile(o.FS, name, append(manifest, manifest[:10]...))) // a kill can leave this
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = Run(ctx, o)
+	require.ErrorIs(t, err, context.Canceled)
+
+	require.NoError(t, o.FS.Remove("/store/abort"))
+	require.ErrorContains(t, start(t, o), name+": the manifest is truncated")
+	require.NoError(t, vfs.WriteFile(o.FS, "/store/kvStore/IDENTITY", nil))
+	require.ErrorContains(t, start(t, o), "/store/kvStore/*.log is missing")
 }

@@ -30,6 +30,10 @@ const openAttempts = 20
 
 // DB is a read-only snapshot of a database. It is not safe for concurrent use.
 type DB struct {
+	// OnKey, if set, is called before a scan visits a key. Its error ends the scan.
+	OnKey func() error
+
+	manifest *file
 	families map[string]*family
 	wals     map[uint64]*file // by file number
 	files    []*file          // all open files
@@ -41,6 +45,7 @@ type file struct {
 	vfs.File
 	name string
 	size int64
+	torn bool // readLog has ignored an incomplete end
 }
 
 func (f *file) wrap(err error) error {
@@ -108,6 +113,7 @@ func (db *DB) open(fsys vfs.FS, dir, manifestPath string) error {
 	if err != nil {
 		return err
 	}
+	db.manifest = manifest
 	if db.families, err = readManifest(manifest); err != nil {
 		return manifest.wrap(err)
 	}
@@ -140,7 +146,21 @@ func (db *DB) openWALs(fsys vfs.FS, dir string) error {
 			return err
 		}
 	}
+	// RocksDB creates IDENTITY, which Writer does not, and always has a WAL.
+	if len(db.wals) == 0 && slices.ContainsFunc(infos, func(info vfs.Info) bool { return info.Name == "IDENTITY" }) {
+		return fmt.Errorf("the write-ahead log %s/*.log is missing: %s", dir, walRemedy)
+	}
 	return err
+}
+
+const walRemedy = "restore it from a backup, or start and stop Apache RocketMQ once, which continues without the lost changes"
+
+// CheckClosed returns an error if the manifest ends within a record, which is damage unless RocksDB runs or was killed.
+func (db *DB) CheckClosed() error {
+	if db.manifest.torn {
+		return db.manifest.wrap(errTruncatedManifest)
+	}
+	return nil
 }
 
 // errMissing replaces fs.ErrNotExist, which would make a damaged database look like none.

@@ -54,7 +54,7 @@ func readLog(f *file, visit func(record []byte) error) error {
 			if err := visit(record); err != nil {
 				return fmt.Errorf("offset %d: %w", offset, err)
 			}
-			record = record[:0]
+			record, f.torn = record[:0], start+int64(at) < f.size
 		}
 	}
 	return nil

@@ -15,6 +15,8 @@ import (
 
 const comparator = "leveldb.BytewiseComparator"
 
+var errTruncatedManifest = errors.New("the manifest is truncated")
+
 // The fields of a manifest record.
 const (
 	tagComparator    = 1
@@ -160,8 +162,9 @@ func readManifest(manifest *file) (map[string]*family, error) {
 	if err != nil {
 		return nil, err
 	} else if !complete {
-		return nil, errors.New("the manifest is truncated")
+		return nil, errTruncatedManifest
 	}
+	manifest.torn = manifest.torn || len(group) > 0
 	families := map[string]*family{}
 	for id, f := range listed {
 		tables := slices.SortedFunc(maps.Values(f.tables), func(a, b *table) int {

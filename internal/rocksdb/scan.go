@@ -123,7 +123,12 @@ func (db *DB) ScanRange(family string, from, to []byte, visit func(key, value []
 		if e := &m.heap[0].entry; first || !bytes.Equal(e.key, previous) {
 			previous, first = append(previous[:0], e.key...), false
 			if e.kind == kindPut && !f.deleted.covers(e) {
-				err = visit(e.key, e.value)
+				if db.OnKey != nil {
+					err = db.OnKey()
+				}
+				if err == nil {
+					err = visit(e.key, e.value)
+				}
 			}
 		}
 		if err == nil {

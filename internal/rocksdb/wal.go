@@ -35,7 +35,7 @@ func (db *DB) readWALs(f *family) (entries []*entry, deletions []span, err error
 	for _, number := range slices.Sorted(maps.Keys(db.wals)) {
 		if wal := db.wals[number]; number >= f.oldestWAL {
 			if err := readLog(wal, func(batch []byte) error { return parseBatch(batch, f.id, add) }); err != nil {
-				return nil, nil, wal.wrap(err)
+				return nil, nil, fmt.Errorf("%w; %s", wal.wrap(err), walRemedy)
 			}
 		}
 	}

@@ -26,6 +26,7 @@ const retryInterval = 10 * time.Second
 // Deps holds the dependencies of an Import.
 type Deps struct {
 	Store      *store.Store
+	Slave      bool
 	Root       string
 	Host       netip.AddrPort
 	HalfStored func(half *message.Message)
@@ -66,6 +67,10 @@ func Load(d Deps) (*Import, error) {
 			return nil, err
 		}
 		i.pops = append(i.pops, pops...)
+	}
+	if d.Slave && len(i.pops) > 0 {
+		d.Log.Warn().Int("pops", len(i.pops)).Strs("directories", popDirs).
+			Msg("only this slave has the unacknowledged pops that were in RocksDB; make it the master once, or their messages are not redelivered (docs/migration.md)")
 	}
 	return i, nil
 }

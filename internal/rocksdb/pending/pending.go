@@ -58,16 +58,24 @@ func NextName(fsys vfs.FS, root, family string) (string, error) {
 	}
 }
 
-// Copy creates a database in dir from one column family of db. fileTimerNext is the queue offset in config/timercheck,
-// which is recorded because the import changes it and may be repeated.
-func Copy(db *rocksdb.DB, family string, fileTimerNext int64, fsys vfs.FS, dir string) error {
+// Origin is what Copy records about the Broker, in the default column family beside Timers.
+type Origin struct {
+	FileTimerNext int64 // the queue offset in config/timercheck, which the import changes
+	Replica       bool  // Java may have run as a slave
+}
+
+// Copy creates a database in dir from one column family of db.
+func Copy(db *rocksdb.DB, family string, origin Origin, fsys vfs.FS, dir string) error {
 	w, err := rocksdb.Create(fsys, dir, family)
 	if err != nil {
 		return err
 	}
 	err = db.Scan(family, nil, func(key, value []byte) error { return w.Put(family, key, value) })
 	if err == nil && family == Timers {
-		err = w.Put(rocksdb.Default, []byte(fileTimerNextKey), be.AppendUint64(nil, uint64(fileTimerNext)))
+		err = w.Put(rocksdb.Default, []byte(fileTimerNextKey), be.AppendUint64(nil, uint64(origin.FileTimerNext)))
+		if err == nil && origin.Replica {
+			err = w.Put(rocksdb.Default, []byte(replicaKey), nil)
+		}
 	}
 	return cmp.Or(err, w.Close())
 }

@@ -31,6 +31,7 @@ const (
 	CheckpointFlag = -2
 
 	fileTimerNextKey = "file_timer_next"
+	replicaKey       = "replica"
 )
 
 var be = binary.BigEndian
@@ -47,6 +48,7 @@ type TimerState struct {
 	Timers      []Timer // by due time; includes those that were delivered in the last 30 minutes or more
 	DeliveredMs int64   // Java has passed the timers that were due before this time
 	Next        int64   // neither Timers nor the timer log is known to have the messages from this queue offset on
+	Replica     bool    // a slave passes its timers by its own clock, whether or not the master has delivered them
 }
 
 // DecodeTimers reads the column family Timers.
@@ -59,12 +61,14 @@ func DecodeTimers(db *rocksdb.DB) (s TimerState, err error) {
 			s.DeliveredMs = int64(be.Uint64(value))
 		case len(value) == 8 && (string(key) == "sys_topic_scan_offset_checkpoint" || string(key) == fileTimerNextKey):
 			s.Next = max(s.Next, int64(be.Uint64(value)))
+		case string(key) == replicaKey:
+			s.Replica = true
 		default:
 			return invalid(Timers, key)
 		}
 		return nil
 	}
-	err = cmp.Or(db.Scan(Timers, nil, visit), db.Scan(rocksdb.Default, []byte(fileTimerNextKey), visit))
+	err = cmp.Or(db.Scan(Timers, nil, visit), db.Scan(rocksdb.Default, []byte(fileTimerNextKey), visit), db.Scan(rocksdb.Default, []byte(replicaKey), visit))
 	return s, err
 }
 
