@@ -123,12 +123,12 @@ func (qc *queueCopier) findCopy(ctx context.Context, source, target *queueConn, 
 		return false, nil
 	}
 	err = qc.route.budget.backward(ctx, target, offsetRange{max(all.first, lowest), all.end}, check)
-	if err == nil && s.after.Offset == 0 && s.orphans == 0 && !s.noState && qc.safe.Before == 0 && bounds.end > 0 {
-		// No recent copy was found, and the source's checkpoint may be lost or predate the topic. Search further back
+	if err == nil && s.after.Offset == 0 && !s.noState && qc.safe.Before == 0 && bounds.end > 0 {
+		// No recent copy has an original, and the source's checkpoint may be lost or predate the topic. Search further back
 		// for a copy to confirm it.
 		above := s
 		err = qc.route.budget.backward(ctx, target, offsetRange{max(all.first, lowest-searchMessages), lowest}, check)
-		if s.orphans == 0 && s.after.Offset <= qc.safe.Offset {
+		if s.orphans == above.orphans && s.after.Offset <= qc.safe.Offset {
 			above.older = s.after.Offset
 			s = above
 		} else {

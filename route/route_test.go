@@ -427,3 +427,22 @@ func TestCopiesEnterTheirLightQueues(t *testing.T) {
 		require.Empty(w, sh.read("%LMQ%$orders$a", 0))
 	})
 }
+
+func TestSourceLosesItsCheckpointAndTheNewestCopiedMessage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hz, sh := w.region("hz", 1), w.region("sh", 1)
+		r := w.route(hz, sh)
+		waitSync()
+		sent := hz.send(0, 5)
+		loseTail := hz.snapshot()
+		waitDurable()
+		sent = append(sent, hz.send(0, 1)...)
+		waitSync()
+		r.kill()
+		loseTail()
+		r.start()
+		sent = append(sent, hz.send(0, 2)...)
+		waitSync()
+		require.Equal(w, sent, sh.bodies(0))
+	})
+}

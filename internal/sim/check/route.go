@@ -32,6 +32,9 @@ func (c *checker) checkReplication() {
 		newest[original.Queue] = first
 		// Only the copies of one scan count. To a route, idle days are an outage, after which it may repeat expired copies.
 		for i, this := range copies {
+			if copies[:i].has(func(op *history.Op) bool { return positionOf(op) == positionOf(this) }) {
+				continue // checked at an earlier scan; idle days have shifted its store time since
+			}
 			earlier := len(copies[:i].where(func(op *history.Op) bool { return op.End == this.End && positionOf(op) != positionOf(this) }).distinct())
 			if allowed := c.lateBatches(m.ops[0], this); earlier > allowed {
 				c.report(StoredTwice, this, "was replicated %d times; failures excuse %d duplicates", earlier+1, allowed)
