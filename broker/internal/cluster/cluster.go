@@ -54,11 +54,16 @@ type Deps struct {
 type Client struct {
 	deps   Deps
 	queues *ttlcache.Cache[string, []Queue] // caches each topic's writable queues on other masters
+
+	overdue *ttlcache.Cache[forwardKey, <-chan error]
 }
 
 // New returns a client. It does no I/O.
 func New(deps Deps) *Client {
-	return &Client{deps: deps, queues: ttlcache.New[string, []Queue](deps.Clock, routeTTL, maxRoutes)}
+	return &Client{
+		deps: deps, queues: ttlcache.New[string, []Queue](deps.Clock, routeTTL, maxRoutes),
+		overdue: ttlcache.New[forwardKey, <-chan error](deps.Clock, overdueTTL, maxOverdue),
+	}
 }
 
 // Call sends a request and returns the response if it is a success. An error response becomes an error that

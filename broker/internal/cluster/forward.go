@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// forwardTimeout limits the forwarding of one message.
+	// forwardTimeout limits one attempt to forward a message.
 	forwardTimeout = 3 * time.Second
 
 	routeTTL  = 10 * time.Second
@@ -114,23 +114,46 @@ func (c *Client) ForwardHalf(half *message.Message) error {
 func (c *Client) Forward(m *message.Message, topic string) error {
 	ctx, cancel := clockwork.WithTimeout(context.Background(), c.deps.Clock, forwardTimeout)
 	defer cancel()
-	queues, err := c.RemoteQueues(ctx, topic, m.Topic == topic)
+	key := forwardKeyOf(m)
+	result, err := c.resumeForward(ctx, key, m, topic)
 	if err != nil {
 		return err
+	}
+	select {
+	case err = <-result:
+	case <-ctx.Done():
+		c.overdue.Put(key, result)
+		err = errors.New("the other master has not responded yet")
+	}
+	if err != nil {
+		c.queues.Remove(topic)
+		return fmt.Errorf("failed to forward a message of topic %s: %w", m.Topic, err)
+	}
+	return nil
+}
+
+// resumeForward returns the result of the overdue request for m, or else of a new one.
+func (c *Client) resumeForward(ctx context.Context, key forwardKey, m *message.Message, topic string) (<-chan error, error) {
+	if result, ok := c.overdue.Remove(key); ok {
+		return result, nil
+	}
+	queues, err := c.RemoteQueues(ctx, topic, m.Topic == topic)
+	if err != nil {
+		return nil, err
 	}
 	queue := queues[c.deps.RandomInt(int32(len(queues)))]
 	if m.Topic == topic {
 		m.QueueID = queue.ID
 	}
-	if err := c.Send(ctx, queue.Addr, m); err != nil {
-		c.queues.Remove(topic)
-		return fmt.Errorf("failed to forward a message of topic %s to %s: %w", m.Topic, queue.Broker, err)
-	}
-	return nil
+	return c.startForward(queue, m), nil
 }
 
 // Send sends a message to the master at addr, as a producer does. It returns nil if the message was stored.
 func (c *Client) Send(ctx context.Context, addr string, m *message.Message) error {
+	return c.send(ctx, addr, c.sendRequest(m))
+}
+
+func (c *Client) sendRequest(m *message.Message) *protocol.Command {
 	group, _ := m.Property(message.PropProducerGroup)
 	if group == "" {
 		group = fmt.Sprintf("InnerProducerGroup_%s_%d", c.deps.BrokerName, c.deps.BrokerID)
@@ -144,6 +167,10 @@ func (c *Client) Send(ctx context.Context, addr string, m *message.Message) erro
 		Properties: trimmed.Properties, ReconsumeTimes: m.ReconsumeTimes, RPC: protocol.RPC{Logical: new(false)},
 	})
 	req.Body = m.Body
+	return req
+}
+
+func (c *Client) send(ctx context.Context, addr string, req *protocol.Command) error {
 	_, err := rpc.Check(c.deps.Remoting.Call(ctx, addr, req))
 	if err == nil || rpc.Rejected(err, protocol.FlushDiskTimeout, protocol.FlushSlaveTimeout, protocol.SlaveNotAvailable) {
 		return nil
