@@ -98,6 +98,10 @@ func (s *session) masters(cluster string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.mastersIn(info, cluster)
+}
+
+func (s *session) mastersIn(info *protocol.ClusterInfo, cluster string) ([]string, error) {
 	names, known := info.ClusterAddrTable[cluster]
 	if !known {
 		return nil, s.abort(unknownCluster)
@@ -117,16 +121,24 @@ func (s *session) masters(cluster string) ([]string, error) {
 }
 
 // mastersForDeletion is masters for a command that deletes something. It also fails the command for each replica group
-// that is down, because that group would bring the deleted topic or consumer group back.
+// that is down or that a restarted NameServer does not list yet, because that group would bring the topic or consumer group back.
 func (s *session) mastersForDeletion(cluster string) ([]string, error) {
-	masters, err := s.masters(cluster)
+	info, err := s.Clusters()
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range doctor.MissingGroups(s.Asker, cluster) {
+	masters, err := s.mastersIn(info, cluster)
+	if err != nil {
+		return nil, err
+	}
+	known, err := doctor.KnownGroups(s.Asker, cluster)
+	for _, name := range known {
+		if slices.Contains(info.ClusterAddrTable[cluster], name) {
+			continue
+		}
 		s.fail(fmt.Errorf("%s is down, so it is skipped; if it was removed for good, decommission it with doctor --dismiss", name))
 	}
-	return masters, nil
+	return masters, err
 }
 
 // groupOfRetryTopic returns the consumer group in a retry topic's name. POP retry topics also contain "+topic".

@@ -62,21 +62,20 @@ func (l *collector) queryNameServers() {
 	}
 }
 
-// MissingGroups returns the replica groups of a cluster that a NameServer has on record, but that have no registered
-// Broker and are not decommissioned. It queries only NameServers.
-func MissingGroups(a ask.Asker, cluster string) (names []string) {
+// KnownGroups returns the replica groups of a cluster that any NameServer has on record, unless they are decommissioned.
+// It queries only NameServers, and fails if none responds.
+func KnownGroups(a ask.Asker, cluster string) (names []string, err error) {
 	a.Client = &ask.Impatient{Caller: a.Client}
 	l := &collector{Asker: a, prev: &Snapshot{}, Snapshot: &Snapshot{At: a.Clock.Now()}}
 	l.queryNameServers()
 	l.readDismissals()
 	l.listBrokers()
 	for _, b := range l.Brokers {
-		registered := func(other *Broker) bool { return other.Name == b.Name && other.Registered.Equal(l.At) }
-		if b.Cluster == cluster && !slices.ContainsFunc(l.Brokers, registered) {
+		if b.Cluster == cluster {
 			names = append(names, b.Name)
 		}
 	}
-	return slices.Compact(names)
+	return slices.Compact(names), l.NamesErr
 }
 
 // responding returns the NameServers that could be queried.
