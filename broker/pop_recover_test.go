@@ -35,6 +35,24 @@ func TestCrashesRepeatNeitherPopsNorRedeliveries(t *testing.T) {
 	}
 }
 
+func TestTheReceiptOfALostMessageDoesNotRepeatItsSuccessor(t *testing.T) {
+	m := newPopModel(t, 1, nil)
+	g := m.groups[0]
+	m.ordered = nil
+	beforeSend := m.disk.Clone()
+	m.mustCall(protocol.SendMessage, sendFields("T", ""), "lost")
+	_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", ""), ""))
+	m.disk = beforeSend
+	m.restart()
+	m.pass(time.Second)
+	m.mustCall(protocol.SendMessage, sendFields("T", ""), "m0")
+	m.handled(g, &popMessage{body: "lost", topic: "T", held: &receipts[0]}, protocol.ChangeMessageInvisibleTime, "invisibleTime=3000")
+	for range 16 {
+		m.pass(time.Second)
+	}
+	require.Empty(t, m.b.records(message.PopRetryTopic("T", "G")))
+}
+
 func TestRecoveredPopsSkipNothing(t *testing.T) {
 	for name, rewind := range map[string]func(m *popModel){
 		"lowered offset": func(m *popModel) {

@@ -5,8 +5,8 @@
 // Outcomes: Success, even if the message was never popped or its receipt has expired; TopicNotExist; MessageIllegal for
 // an unknown queue; NoMessage for an offset outside the queue; SystemError for a malformed receipt.
 // Deviations: with SYNC_FLUSH the response waits for the fsync, as for a send; a receipt that names an unknown revive
-// queue is rejected, where Java creates that queue; a receipt from a deleted topic does not affect a recreated topic of
-// that name, where Java redelivers the message; LEDGER.md, pop-changed-twice.
+// queue is rejected, where Java creates that queue; the receipt of a deleted or lost message does not affect the one that
+// reuses its offset, which Java redelivers; LEDGER.md, pop-changed-twice.
 
 package popservice
 
@@ -177,8 +177,8 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 		result.PopTimeMs = expiredMs - s.clampInvisibleMs(h.InvisibleMs) - 1
 		return result, nil
 	}
-	if s.isOfDeletedTopic(h, receipt) {
-		return result, nil // do not hide the message that the recreated topic has at this offset
+	if s.isOfEarlierMessage(h, receipt) {
+		return result, nil // do not hide the message that has this offset now
 	}
 	if err := s.writeCheckpoint(next, receipt.ReviveQueue); err != nil {
 		s.Log.Warn().Err(err).Str("topic", h.Topic).Str("group", h.ConsumerGroup).Msg("failed to change the invisible time of a popped message")
@@ -196,10 +196,11 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	return result, nil
 }
 
-// isOfDeletedTopic reports whether a receipt predates the deletion and recreation of its topic. The store time alone is
-// not enough: a message can arrive while its pop is running.
-func (s *Service) isOfDeletedTopic(h *protocol.ChangeInvisibleHeader, r protocol.PopReceipt) bool {
-	if _, deleted := s.Topics.Tombstone(h.Topic); !deleted {
+// isOfEarlierMessage reports whether a receipt's offset was reused, in a recreated topic or after a power loss. The store
+// time alone is not enough: a message can arrive while its pop is running.
+func (s *Service) isOfEarlierMessage(h *protocol.ChangeInvisibleHeader, r protocol.PopReceipt) bool {
+	phyOffset, _, _, _ := s.store.TagsCodeAt(h.Topic, h.QueueID, h.Offset)
+	if _, deleted := s.Topics.Tombstone(h.Topic); !deleted && !s.Positions.MayBeReused(phyOffset) {
 		return false
 	}
 	if storedMs, ok := s.store.StoreTime(h.Topic, h.QueueID, h.Offset); !ok || storedMs <= r.PopTimeMs {

@@ -128,6 +128,7 @@ type Cluster interface {
 
 // Positions chooses and saves the start offsets of new groups; see position.Tracker.
 type Positions interface {
+	MayBeReused(phyOffset int64) bool
 	DefaultStart(topic string, queueID int32) int64
 	ChooseStart(group, topic string, record func())
 	SaveStarts(group, topic string) error
