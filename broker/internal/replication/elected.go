@@ -33,6 +33,8 @@ const (
 	checkpointInterval = 5 * time.Second
 	// confirmWait is how long a slave's request for the progress waits for the other in-sync replicas.
 	confirmWait = time.Second
+
+	tooFewInSync = "fewer replicas are in sync than inSyncReplicas requires"
 )
 
 type electedMaster struct {
@@ -99,7 +101,7 @@ func (r *electedMaster) CheckWritable() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.set.committed) < r.epoch.mode.minInSync() {
-		return protocol.Errorf(protocol.ServiceNotAvailable, "fewer replicas are in sync than inSyncReplicas requires")
+		return protocol.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
 	}
 	return nil
 }

@@ -18,7 +18,10 @@ import (
 	"rocketd/store"
 )
 
-type raftMode struct{ *node }
+type raftMode struct {
+	*node
+	laggingTarget int64 // the max offset at the previous call of keepsLagging
+}
 
 // NewEpoch returns the current epoch of a replica group with electionVoters.
 func NewEpoch(voter Voter, voters []election.Voter, brokerID int64) *Epoch {
@@ -36,13 +39,29 @@ func (r *raftMode) mayJoin(*ha.Replica) bool         { return true }
 func (r *raftMode) onConfirm(int64, []store.Arrival) {}
 func (r *raftMode) followsJava() bool                { return false }
 
-// keepsLagging is false: a master that is cut off from its slaves has lost its quorum, and cannot change the SyncStateSet.
-func (r *raftMode) keepsLagging([]int64, time.Duration) bool { return false }
+// keepsLagging reports whether the other Brokers are enough to serve without this master. It is false once another slave
+// has caught up with the commit log, because that one can join only while the confirm offset advances.
+func (r *raftMode) keepsLagging(_ []int64, elapsed time.Duration) bool {
+	select {
+	case <-r.online:
+	default:
+		return false // a new master serves no consumers while it waits
+	}
+	slaves := slices.DeleteFunc(slices.Clone(r.epoch.voters), func(v election.Voter) bool { return v.ID == 0 || v.ID == r.epoch.self.Broker })
+	state, _, _ := r.epoch.voter.Look()
+	target := r.laggingTarget
+	r.laggingTarget = r.maxOffset()
+	return elapsed < ReportTimeout && len(slaves) >= r.minInSync() && !slices.ContainsFunc(r.ha.Slaves(), func(s ha.Replica) bool {
+		return elapsed >= checkInterval && s.Has >= target && !slices.Contains(state.InSync, replicaOf(&s))
+	})
+}
 
-// checkLeads ignores a lagging replica, because a Raft leader can always remove it.
-func (r *raftMode) checkLeads(bool) error {
-	if !r.epoch.voter.Leads() {
+func (r *raftMode) checkLeads(blocked bool) error {
+	switch {
+	case !r.epoch.voter.Leads():
 		return protocol.Errorf(protocol.ServiceNotAvailable, "the master has lost its Raft quorum")
+	case blocked:
+		return protocol.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
 	}
 	return nil
 }
