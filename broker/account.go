@@ -195,7 +195,7 @@ func (b *Broker) newAuth(cfg *Config, accounts *access.Accounts) *auth.Service {
 		Accounts: accounts, Guard: g, Authenticate: cfg.AuthenticationEnabled, ConfiguredPasswords: cfg.configuredPasswords(),
 		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.ToldAddr, Log: b.log,
 		FollowsMaster: func() bool { return !b.IsMaster() },
-		SentByReplica: func(c *remoting.Call) bool { return b.replication.SentByReplica(c) },
+		SentByReplica: func(c *remoting.Call) (bool, error) { return b.replication.SentByReplica(c) },
 	}
 }
 

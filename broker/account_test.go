@@ -158,6 +158,24 @@ func TestPasswordsAreHiddenFromAHostThatIsNoReplica(t *testing.T) {
 	require.Contains(t, string(b.call(protocol.AuthListUser, "rocketdReplica=true", "").Body), protocol.HiddenPassword)
 }
 
+func TestASlaveWithoutAnHAConnectionMustRetryItsRequestForUsers(t *testing.T) {
+	b := newBareBroker(t, nil)
+	require.NoError(t, b.auth.Accounts.Create(protocol.UserInfo{Username: "alice", Password: "of-alice", UserType: "Normal"}, false))
+	resp := b.call(protocol.AuthListUser, "rocketdReplica="+(&fakePeer{id: 1}).RemoteAddr(), "")
+	require.Equal(t, protocol.SystemBusy, resp.Code)
+	require.Empty(t, resp.Body)
+}
+
+func TestASlaveDoesNotConfirmUsersThatItsMasterWasTooBusyToSend(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, nil)
+		p.rejected.Store(protocol.AuthListUser)
+		resp, err := p.master.Handle(t.Context(), &fakePeer{id: 1}, remotingtest.Request(protocol.AuthCreateUser, "username=alice", `{"password":"pw"}`))
+		require.NoError(t, err)
+		require.Equal(t, protocol.FlushSlaveTimeout, resp.Code)
+	})
+}
+
 func TestTheInternalAccountCannotBeLockedOut(t *testing.T) {
 	b := newSecuredBroker(t, func(c *Config) { c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"secret"}` })
 	const key = "innerClientAuthenticationCredentials"

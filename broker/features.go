@@ -55,7 +55,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 			Leases: &replication.Leases{Snapshot: b.lite.Snapshot, Apply: b.lite.Apply}, Forget: b.lite.ForgetIf, Lead: b.lite.Reset},
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
 		{Name: "rewinds", Save: b.positions.LossTable().Save,
-			Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: b.positions.FollowLosses, OwnFile: true}},
+			Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: b.positions.FollowLosses, OwnFile: true, BeforeLog: true}},
 		{Name: "deduplication", Recover: b.dedup.Fill},
 		{Name: "light queues", Service: replication.Service{Master: b.runLightSweep}},
 		{Name: "offset expiry", Service: replication.Service{Master: b.runOffsetExpiry}},

@@ -100,7 +100,8 @@ func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsume
 		return b.ignoreCommit(c, req)
 	}
 	offset := b.committable(topic, req.CommitOffset)
-	if b.positions.LimitsCommits(group, topic, queueID, fromSlave || c.Request().IsOneway() || b.isGroupMember(c, group)) {
+	fromConsumer := func() bool { return fromSlave || c.Request().IsOneway() || b.isGroupMember(c, group) }
+	if b.positions.LimitsCommits(group, topic, queueID, fromConsumer) {
 		if c.Inline() {
 			c.Note = seen
 			return remoting.OffReader

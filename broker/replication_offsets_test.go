@@ -13,6 +13,7 @@ import (
 
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -236,5 +237,39 @@ func TestACommitOnASlaveDoesNotUndoAMove(t *testing.T) {
 			offset, _ := b.offsets.Query("G", "T", 0)
 			require.EqualValues(t, 1, offset, "master: %t", b == p.master)
 		}
+	})
+}
+
+func TestASlaveWithoutTheTombstoneResetsTheOffsetsOfARecreatedQueue(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.InSyncReplicas = 1 })
+		p.commit("G", 3)
+		p.rejected.Store(protocol.ExchangeBrokerHAInfo) // stops the replication of metadata
+		time.Sleep(7 * time.Second)
+		p.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
+		p.send("T", 5)
+		time.Sleep(time.Minute)
+		p.losePower(p.slaveDisk)
+		require.Equal(t, map[int32]int64{0: 0}, p.master.offsets.QueryAll("G", "T"))
+	})
+}
+
+func TestASlaveDoesNotServeAGroupThatItsMasterHasYetToRewind(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.InSyncReplicas, c.SlaveReadEnable = 1, true })
+		time.Sleep(time.Second)
+		require.NoError(t, p.slave.stop())
+		p.master.positions.MessagesLost(p.master.store.Marks().Appended, true) // the consumer has seen a fourth message
+		p.send("T", 3)
+		p.rejected.Store(protocol.ExchangeBrokerHAInfo) // the messages overtake the metadata
+		p.runSlave()
+		testkit.Eventually(t, func() bool { _, end, _ := p.slave.store.QueueRange("T", 0); return end == 6 }, "the slave has the messages")
+		pull := func(offset string) int32 {
+			resp, err := p.slave.Handle(t.Context(), &fakePeer{id: 1}, remotingtest.Request(protocol.PullMessage,
+				"consumerGroup=G topic=T queueId=0 maxMsgNums=1 sysFlag=4 queueOffset="+offset, ""))
+			require.NoError(t, err)
+			return resp.Code
+		}
+		require.Equal(t, []int32{protocol.SystemBusy, protocol.Success, protocol.Success}, []int32{pull("4"), pull("3"), pull("4")})
 	})
 }

@@ -38,6 +38,7 @@ type pair struct {
 	rounds                atomic.Int32 // how often the slave has queried the master's max offset
 	busy                  atomic.Bool  // the master rejects VIEW_MESSAGE_BY_ID with SYSTEM_BUSY
 	oldRelease            atomic.Bool  // the master acts like an earlier release, which does not report metadata versions
+	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 }
@@ -73,6 +74,8 @@ func (p *pair) startMaster(disk *vfs.Mem) {
 
 func (p *pair) count(_ context.Context, c *remoting.Call) error {
 	switch code := c.Request().Code; {
+	case code == p.rejected.Load():
+		return protocol.Errorf(protocol.SystemBusy, "too many requests")
 	case code == protocol.GetBrokerRuntimeInfo:
 		p.rounds.Add(1)
 	case code == protocol.GetAllTopicConfig, code == protocol.GetAllSubscriptionGroupConfig, code == protocol.GetAllMessageRequestMode, code == protocol.GetAllConsumerOffset:

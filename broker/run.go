@@ -122,7 +122,7 @@ func (b *Broker) open() error {
 		Log:      b.deps.Log.With().Str("part", "store").Logger(),
 		Host:     store.Host{PID: b.deps.Host.PID, BootID: b.deps.Host.BootID, MemoryBytes: b.deps.Host.MemoryBytes},
 		OnArrive: b.onArrival,
-		OnFlush:  b.replication.OnFlush,
+		OnFlush:  b.replication.OnFlush, OnQueueRecreated: b.replication.OnQueueRecreated,
 
 		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, RepairsUnsaved: b.replication.RepairsUnsaved,
 

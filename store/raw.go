@@ -90,6 +90,9 @@ func (s *Store) AppendRaw(phyOffset int64, b []byte) error {
 		if stale == nil {
 			return err
 		}
+		if s.deps.OnQueueRecreated != nil {
+			s.deps.OnQueueRecreated(stale.topic, stale.id)
+		}
 		if err := s.deleteQueues(stale.topic, func(q *queue) bool { return q == stale }); err != nil {
 			return err
 		}

@@ -66,6 +66,8 @@ type Deps struct {
 	// RepairsUnsaved reports whether the caller has yet to save what it corrected because of Crashed or Continued. Until
 	// then their results persist across Opens, even after Run. It may be nil.
 	RepairsUnsaved func() bool
+	// OnQueueRecreated is called by AppendRaw before it replaces a queue that the master has recreated. It may be nil.
+	OnQueueRecreated func(topic string, queueID int32)
 }
 
 // Arrival describes a message that has just become readable.

@@ -27,7 +27,7 @@ type Service struct {
 	// FollowsMaster reports whether this Broker is a slave, which also replicates users and ACLs from its master.
 	FollowsMaster func() bool
 	// SentByReplica reports whether a request appears to come from another Broker of the replica group.
-	SentByReplica func(c *remoting.Call) bool
+	SentByReplica func(c *remoting.Call) (bool, error)
 
 	PlainFiles   *plain.Files // the ACL 1.0 files; enforced if Guard.Plain is set
 	MigratePlain bool

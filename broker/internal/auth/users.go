@@ -130,14 +130,18 @@ func (s *Service) maySeePasswords(req *protocol.Command) bool {
 
 // maskPasswords hides the users' passwords unless the sender may see them. The replicas of a Broker without authentication
 // and without configured users cannot sign, and get the passwords without a signature.
-func (s *Service) maskPasswords(c *remoting.Call, users ...protocol.UserInfo) []protocol.UserInfo {
-	unsignedReplica := s.Enforcer() == nil && len(s.ConfiguredPasswords) == 0 && s.SentByReplica(c)
-	if !unsignedReplica && !s.maySeePasswords(c.Request()) {
+func (s *Service) maskPasswords(c *remoting.Call, users []protocol.UserInfo) error {
+	if s.Enforcer() == nil && len(s.ConfiguredPasswords) == 0 {
+		if replica, err := s.SentByReplica(c); replica || err != nil {
+			return err
+		}
+	}
+	if !s.maySeePasswords(c.Request()) {
 		for i := range users {
 			users[i].Password = protocol.HiddenPassword
 		}
 	}
-	return users
+	return nil
 }
 
 // GetUser serves AUTH_GET_USER.
@@ -150,7 +154,11 @@ func (s *Service) GetUser(_ context.Context, c *remoting.Call, h *protocol.UserH
 	if !ok {
 		return nil, nil
 	}
-	return nil, c.SetJSONBody(s.maskPasswords(c, user)[0])
+	users := []protocol.UserInfo{user}
+	if err := s.maskPasswords(c, users); err != nil {
+		return nil, err
+	}
+	return nil, c.SetJSONBody(users[0])
 }
 
 // ListUsers serves AUTH_LIST_USER.
@@ -160,7 +168,10 @@ func (s *Service) ListUsers(_ context.Context, c *remoting.Call, h *protocol.Use
 	if len(users) == 0 {
 		return nil, nil
 	}
-	return nil, c.SetJSONBody(s.maskPasswords(c, users...))
+	if err := s.maskPasswords(c, users); err != nil {
+		return nil, err
+	}
+	return nil, c.SetJSONBody(users)
 }
 
 // Grant serves AUTH_CREATE_ACL and AUTH_UPDATE_ACL, which are equivalent. A subject in the body overrides the header's.

@@ -8,7 +8,7 @@ package position
 
 // LimitsCommits reports whether CommitLimit applies to a group in a queue. fromConsumer is false if the commit may come
 // from a tool, which is free to set the offset of a group that has never pulled.
-func (t *Tracker) LimitsCommits(group, topic string, queueID int32, fromConsumer bool) bool {
+func (t *Tracker) LimitsCommits(group, topic string, queueID int32, fromConsumer func() bool) bool {
 	r := queueReader{group, topic, queueID}
 	if !t.checksGroup(r) {
 		return false
@@ -16,7 +16,7 @@ func (t *Tracker) LimitsCommits(group, topic string, queueID int32, fromConsumer
 	logEnd, recent, lost := t.loss.firstUnseen(r)
 	_, pulled := t.deps.Offsets.QueryPull(group, topic, queueID)
 	if recent {
-		return pulled || fromConsumer
+		return pulled || fromConsumer()
 	}
 	// A group that reads from a slave may not pull here for hours, and would then repeat all of that time.
 	return lost && pulled && !t.deps.ReadsFromSlave(group, logEnd)

@@ -32,9 +32,9 @@ func anyGroup(client, topic string, queueID int32) queueReader {
 // SetStoreEmpty records whether the store was empty at startup.
 func (t *Tracker) SetStoreEmpty(empty bool) { t.loss.emptyStore.Store(empty) }
 
-// MayReadDisk reports whether TakeReset may block on the disk for this pull.
+// MayReadDisk reports whether TakeReset or AwaitsMaster may block on the disk for this pull.
 func (t *Tracker) MayReadDisk(group, topic string, queueID int32) bool {
-	return t.loss.lostTail.Load() && t.IsBroadcasting(group) || t.checksGroup(queueReader{group, topic, queueID})
+	return t.loss.onSlave.active.Load() || t.loss.lostTail.Load() && t.IsBroadcasting(group) || t.checksGroup(queueReader{group, topic, queueID})
 }
 
 // checksGroup reports whether the next pull of a clustering group is its first after a loss. Admin tools are exempt,

@@ -66,6 +66,7 @@ type loss struct {
 	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
 
 	ofMaster lossFile // on a slave; see lossfollow.go
+	onSlave  slaveReaders
 }
 
 func newLoss(f *table.File) *loss {
@@ -91,7 +92,8 @@ func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	if l.logEnds = append(l.logEnds, logEnd); len(l.logEnds) > maxLosses {
 		l.logEnds = slices.Delete(l.logEnds, 1, 2)
 	}
-	l.count, l.recent, l.ofMaster = l.count+1, true, lossFile{}
+	l.count, l.recent = l.count+1, true
+	l.setMasterCopy(lossFile{})
 	l.lostTail.Store(true)
 	l.persistent.Store(persistent)
 	l.changed()
@@ -110,7 +112,7 @@ func (t *Tracker) ForgetLosses(keepCopy bool) {
 	t.loss.mu.Lock()
 	defer t.loss.mu.Unlock()
 	if t.loss.reset(); !keepCopy {
-		t.loss.ofMaster = lossFile{}
+		t.loss.setMasterCopy(lossFile{})
 	}
 }
 
@@ -173,8 +175,8 @@ func (l *loss) markCurrent(r queueReader) {
 	}
 	l.seen[r.clone()] = l.count
 	l.changed()
-	if group, _, broadcast := strings.Cut(r.reader, "@"); broadcast && group != "" && !known {
-		l.members[queueReader{group, r.topic, r.queueID}]++
+	if group := r.group(); group != r && group.reader != "" && !known {
+		l.members[group]++
 	}
 }
 
@@ -223,7 +225,7 @@ func (l *loss) read(text []byte) error {
 	}
 	l.count, l.logEnds, l.recent = content.Count, content.LogEnds, content.Recent
 	if content.OfMaster {
-		l.ofMaster = content
+		l.setMasterCopy(content)
 	}
 	for _, r := range content.Readers {
 		key := queueReader{r.Reader, r.Topic, r.QueueID}

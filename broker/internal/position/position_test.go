@@ -197,7 +197,7 @@ func TestWhoseCommitsALossLimits(t *testing.T) {
 	tracker.deps.ReadsFromSlave = func(group string, _ int64) bool { return group == "lagging" }
 	limited := func(fromConsumer bool) (groups []string) {
 		for _, group := range []string{"known", "lagging", "new"} {
-			if tracker.LimitsCommits(group, "T", 0, fromConsumer) {
+			if tracker.LimitsCommits(group, "T", 0, func() bool { return fromConsumer }) {
 				groups = append(groups, group)
 			}
 		}

@@ -6,6 +6,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -26,14 +27,22 @@ const (
 	// joinTimeout is how long a new master delays its registration for the first attempt to copy the accounts.
 	joinTimeout       = 3 * time.Second
 	joinRetryInterval = 5 * time.Second
-	// replicaField marks the AUTH_LIST_USER of a replica, which needs the passwords.
+	// replicaField marks the AUTH_LIST_USER of a replica, which needs the passwords. Its value is the sender's end of
+	// its HA connection, if it is a slave.
 	replicaField = "rocketdReplica"
 )
 
 // replaceAccounts replaces this slave's users and ACLs with the master's. users is the master's AUTH_LIST_USER
 // response.
-func (n *node) replaceAccounts(ctx context.Context, master string, users []byte) error {
-	theirs, err := n.completeAccounts(ctx, master, users)
+func (m *Manager) replaceAccounts(ctx context.Context, master string, users []byte) error {
+	n, haAddr := m.node, m.slave.client.LocalAddr()
+	switch haMaster := m.slave.client.State().Master; {
+	case haMaster == "":
+		return ha.ErrAway
+	case hostOf(haMaster) != hostOf(master): // the master may see the HA connection at another address
+		haAddr = ""
+	}
+	theirs, err := n.completeAccounts(ctx, master, haAddr, users)
 	if err != nil {
 		return err
 	}
@@ -44,11 +53,16 @@ func (n *node) replaceAccounts(ctx context.Context, master string, users []byte)
 	return n.setAccounts(theirs)
 }
 
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
+
 func lacksPassword(u protocol.UserInfo) bool { return u.Password == protocol.HiddenPassword }
 
 // completeAccounts adds the ACLs to another replica's AUTH_LIST_USER response. If that hides the passwords, because the
 // request was not signed, it requests the users again.
-func (n *node) completeAccounts(ctx context.Context, addr string, users []byte) (access.Copy, error) {
+func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users []byte) (access.Copy, error) {
 	acls, err := n.fetch(ctx, addr, request(protocol.AuthListAcl))
 	if err != nil {
 		return access.Copy{}, err
@@ -58,7 +72,7 @@ func (n *node) completeAccounts(ctx context.Context, addr string, users []byte) 
 		return theirs, err
 	}
 	req := request(protocol.AuthListUser)
-	req.SetField(replicaField, "true")
+	req.SetField(replicaField, cmp.Or(haAddr, "true"))
 	if n.cfg.Credentials.AccessKey != "" {
 		n.cfg.Credentials.Sign(req)
 	}
@@ -69,17 +83,20 @@ func (n *node) completeAccounts(ctx context.Context, addr string, users []byte) 
 }
 
 // SentByReplica reports whether a request says that it is a replica's, and comes from the host of a connected slave or of
-// this slave's master. That is no authentication.
-func (m *Manager) SentByReplica(c *remoting.Call) bool {
-	if _, marked := c.Request().Field(replicaField); !marked {
-		return false
+// this slave's master. That is no authentication. A slave that has just lost its HA connection gets an error, because
+// it would otherwise confirm a metadata version without the new users.
+func (m *Manager) SentByReplica(c *remoting.Call) (bool, error) {
+	haAddr, marked := c.Request().Field(replicaField)
+	if !marked {
+		return false, nil
 	}
-	sender, _, err := net.SplitHostPort(c.RemoteAddr())
-	isSender := func(addr string) bool {
-		host, _, _ := net.SplitHostPort(addr)
-		return err == nil && host == sender
+	sender := hostOf(c.RemoteAddr())
+	isSender := func(addr string) bool { return sender != "" && hostOf(addr) == sender }
+	known := m.slave != nil && isSender(m.slave.masterAddr()) || slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return isSender(s.Addr) })
+	if !known && isSender(haAddr) {
+		return false, protocol.Errorf(protocol.SystemBusy, "the slave's HA connection is not established")
 	}
-	return m.slave != nil && isSender(m.slave.masterAddr()) || slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return isSender(s.Addr) })
+	return known, nil
 }
 
 func (n *node) setAccounts(theirs access.Copy) error {
@@ -151,7 +168,7 @@ func (n *node) fetchAccounts(ctx context.Context, addr string) (access.Copy, err
 		if err != nil {
 			return access.Copy{}, err
 		}
-		return n.completeAccounts(ctx, addr, users)
+		return n.completeAccounts(ctx, addr, "", users)
 	}
 	return access.Fetch(addr, n.cfg.Credentials, n.cfg.Alternate, func(addr string, req *protocol.Command) ([]byte, error) {
 		if !n.cfg.ClusterSigns {

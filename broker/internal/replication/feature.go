@@ -76,6 +76,8 @@ type Leases struct {
 	// Apply replaces the leases with those of a snapshot, and adds shiftMs to their deadlines.
 	Apply   func(snapshot []byte, shiftMs int64) error
 	OwnFile bool // Feature.Save saves the leases, so leases.json omits them
+	// BeforeLog makes a static slave apply and save the leases before each HA connection, too. It requires OwnFile.
+	BeforeLog bool
 }
 
 // Features are all features of a Broker.

@@ -85,6 +85,20 @@ func (n *node) fetchLeases(ctx context.Context, addr string) (l leases, err erro
 	return l, err
 }
 
+// syncLeasesBeforeLog applies the leases that a slave needs before it gets more of the master's commit log.
+func (s *slave) syncLeasesBeforeLog(ctx context.Context) error {
+	l, err := s.fetchLeases(ctx, s.masterAddr())
+	if isUnsupported(err) {
+		return nil
+	}
+	for _, f := range s.features {
+		if state := l.States[f.Name]; err == nil && state != nil && f.Leases != nil && f.Leases.BeforeLog {
+			err = errors.Join(f.Leases.Apply(state, l.shiftMs), f.Save())
+		}
+	}
+	return err
+}
+
 // WithLeases wraps the handler of GET_ALL_DELAY_OFFSET, so that it also serves the leases.
 func (m *Manager) WithLeases(serve remoting.Handler[protocol.Empty, protocol.Empty]) remoting.Handler[protocol.Empty, protocol.Empty] {
 	return Chunked(m, func(ctx context.Context, c *remoting.Call, h *protocol.Empty) (*protocol.Empty, error) {

@@ -157,7 +157,7 @@ type Manager struct {
 func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker()}
 	m := &Manager{node: n, createdMs: n.Clock.Now().UnixMilli()}
-	n.tables = n.replicatedTables()
+	n.tables = m.replicatedTables()
 	n.ha = ha.NewMaster(replicableLog{n}, n.haSettings, n.Clock, n.HALog, func() { m.onAck() })
 	switch {
 	case cfg.BrokerRole == store.Slave:

@@ -19,6 +19,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 )
 
 const (
@@ -43,13 +44,14 @@ type replicatedTable struct {
 	optional bool // if true, the sync succeeds even if the master rejects the request
 }
 
-func (n *node) replicatedTables() []replicatedTable {
+func (m *Manager) replicatedTables() []replicatedTable {
+	n := m.node
 	return []replicatedTable{
 		{name: "topics", code: protocol.GetAllTopicConfig, version: n.Topics.Mark, replace: n.replaceTopics},
 		{name: "groups", code: protocol.GetAllSubscriptionGroupConfig, version: n.Groups.Mark, replace: n.replaceGroups},
 		{name: "modes", code: protocol.GetAllMessageRequestMode, version: n.Modes.Mark,
 			replace: func(_ context.Context, _ string, body []byte) error { return n.Modes.Follow(body) }},
-		{name: "accounts", code: protocol.AuthListUser, version: n.Accounts.Mark, replace: n.replaceAccounts, optional: true},
+		{name: "accounts", code: protocol.AuthListUser, version: n.Accounts.Mark, replace: m.replaceAccounts, optional: true},
 	}
 }
 
@@ -81,6 +83,26 @@ func (n *node) followTombstones(master map[string]int64) error {
 		return err
 	}
 	return n.Topics.FollowRemoved(master)
+}
+
+// OnQueueRecreated resets the offsets of a queue whose new messages have reached this slave before the topic's tombstone.
+// After a promotion, the offsets of the old queue would skip them.
+func (m *Manager) OnQueueRecreated(topic string, queueID int32) {
+	// A slave without the tombstone cannot be elected. Feature.QueueRestarted handles the system topics.
+	if !m.peerMayBeJava() || message.IsSystemTopic(topic) {
+		return
+	}
+	lowered := false
+	for _, group := range m.Offsets.GroupsOf(topic) {
+		m.pending.addOffset(meta.Offset{Topic: topic, Group: group, QueueID: queueID})
+		if offset, _ := m.Offsets.Query(group, topic, queueID); offset > 0 {
+			m.Offsets.Commit(group, topic, queueID, 0)
+			lowered = true
+		}
+	}
+	if m.pending.refetch.Store(true); lowered && m.Offsets.Len() < manyOffsets { // a large table would stall replication
+		_ = m.Offsets.Save() // the periodic save retries, and logs the error
+	}
 }
 
 func (n *node) replaceGroups(_ context.Context, _ string, body []byte) error {
@@ -210,7 +232,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 			continue
 		}
 		body, err := s.fetch(ctx, s.masterAddr(), s.changesRequest(t.code, state.synced[t.code]))
-		if rpc.Rejected(err, protocol.RequestCodeNotSupported) || t.optional && rpc.Rejected(err) {
+		if rpc.Rejected(err, protocol.RequestCodeNotSupported) || t.optional && isUnsupported(err) {
 			continue // an older master does not serve this table
 		}
 		if err == nil {

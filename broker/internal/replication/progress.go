@@ -17,7 +17,6 @@ import (
 
 	"rocketd/broker/meta"
 	"rocketd/internal/notify"
-	"rocketd/internal/rpc"
 	"rocketd/protocol"
 )
 
@@ -55,7 +54,7 @@ func (n *node) fetchSnapshots(ctx context.Context, addr string, features Feature
 		snapshot, err := n.call(ctx, addr, f.Progress.Request())
 		if err == nil {
 			snapshots[f.Name] = snapshot
-		} else if !f.Progress.Optional || !rpc.Rejected(err) {
+		} else if !f.Progress.Optional || !isUnsupported(err) {
 			return nil, err
 		}
 	}

@@ -205,6 +205,9 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	if err == nil && start > ha.WholeLog { // so that the master does not count this slave as in sync without the queue ends
 		_, err = s.reportVersion(ctx, 0)
 	}
+	if err == nil && s.masterAddr() != "" {
+		err = s.syncLeasesBeforeLog(ctx)
+	}
 	return start, err
 }
 
