@@ -369,6 +369,26 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	return m.afterCrash(files, dirs, rng)
 }
 
+// Peek returns a range of a file without injecting faults, or nil if there is no such range. With synced it returns what
+// a crash would leave at worst.
+func (m *Mem) Peek(name string, off, length int64, synced bool) []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.files[name]
+	if n == nil || off < 0 || length < 0 || off+length > n.size || synced && (m.durable[name] != n || off+length > n.synced) {
+		return nil
+	}
+	b := make([]byte, length)
+	n.data.read(b, off)
+	for page := off / memPage; synced && page*memPage < off+length; page++ {
+		at := max(page*memPage, off)
+		for _, old := range [][]byte{n.undo[page], n.lost[page]} {
+			copy(b[at-off:], old[min(at-page*memPage, int64(len(old))):])
+		}
+	}
+	return b
+}
+
 // Reclaim evicts random pages that a failed Sync did not write, as a kernel does under memory pressure. Reads then
 // return the disk's old contents, except through a mapping that holds the page.
 func (m *Mem) Reclaim(rng *rand.Rand) {

@@ -141,6 +141,9 @@ func (c *cluster) syncStateSet(g *group) map[string]int64 {
 		cancel()
 		var sets protocol.SyncStates
 		if err == nil && fastjson.Unmarshal(resp.Body, &sets) == nil {
+			if sets.ReplicasInfoTable[g.name].MasterAddr == "" { // the next master starts a new set
+				break
+			}
 			for _, replica := range sets.ReplicasInfoTable[g.name].InSyncReplicas {
 				ids[replica.BrokerAddr] = replica.BrokerID
 			}

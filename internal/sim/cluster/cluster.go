@@ -115,7 +115,7 @@ func (c *cluster) startClients() (err error) {
 	endpoint := c.net.Endpoint(clientIP)
 	c.admin = remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), endpoint.Dial)
 	env := workload.Env{
-		History: c.history, NameServers: addrs(c.nameServers), Controllers: addrs(c.controllers), Cluster: clusterName, Now: time.Now,
+		History: c.history, NameServers: addrs(c.nameServers), Controllers: addrs(c.controllers), Cluster: clusterName, Now: time.Now, OnRecord: c.checkDurable,
 		Dial: func(string) workload.DialFunc { return endpoint.Dial },
 		Rand: func(name string) *rand.Rand { return plan.Rand(c.plan.Seed, "client "+name) },
 	}

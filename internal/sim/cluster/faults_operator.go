@@ -80,11 +80,14 @@ func (f *fault) minorityDown() {
 		down = f.anyController()
 		f.takeDown(down)
 	case f.host == f.group.master:
-		down = f.takeDownMaster(f.delay(1500)) // the slaves stay in sync, so one can be elected
+		down = f.takeDownMaster(f.delay(1500, 6000)) // a lagging slave must stay electable
 	default:
 		f.takeDown(down)
 	}
 	down.holds++
+	if f.oneIn(3) { // the hosts that must notice the failure have never seen this one
+		f.crashTogether(plan.Pick(f.rand, f.controllers, f.hosts), f.anyCrash())
+	}
 	f.unlocked(f.clients.Probe)
 	f.sleep(f.delay(3000))
 	f.crashTogether(plan.Pick(f.rand, []*host{f.group.master}, f.group.replicas, slices.Concat(f.controllers, f.group.replicas)), f.anyCrash())

@@ -21,6 +21,8 @@ const (
 	clusterName = "DefaultCluster"
 	storeDir    = "/store"
 
+	commitLogFileSize = "262144"
+
 	relayPort      = 8080
 	proxyPort      = 8081
 	nameServerPort = 9876
@@ -119,7 +121,7 @@ func (c *cluster) brokerConfig(h *host) (broker.Config, error) {
 	keys := map[string]string{
 		"brokerClusterName": clusterName, "brokerName": h.group.name, "bindAddress": h.ip.String(), "brokerIP1": h.ip.String(),
 		"namesrvAddr": strings.Join(addrs(c.nameServers), ";"), "storePathRootDir": storeDir,
-		"mappedFileSizeCommitLog": "262144", "commitLogAllocateStep": "65536", "maxMessageSize": "32768", "mappedFileSizeConsumeQueue": "6000",
+		"mappedFileSizeCommitLog": commitLogFileSize, "commitLogAllocateStep": "65536", "maxMessageSize": "32768", "mappedFileSizeConsumeQueue": "6000",
 		"maxHashSlotNum": "500", "maxIndexNum": "2000", "mappedFileSizeTimerLog": "32768",
 		"fileReservedTime": fmt.Sprint(retention.Hours()), "deleteFileBatchMax": "1000",
 		"deleteWhen": "00;01;02;03;04;05;06;07;08;09;10;11;12;13;14;15;16;17;18;19;20;21;22;23",

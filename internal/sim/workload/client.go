@@ -125,7 +125,10 @@ func (c *client) call(addr string, req *protocol.Command) response { return c.po
 // poll sends a request that the server may park for the given time.
 func (c *client) poll(addr string, req *protocol.Command, parked time.Duration) (r response) {
 	start := c.env.History.Now()
-	defer func() { r.addr, r.start = addr, start }()
+	defer func() {
+		r.addr, r.start = addr, start
+		c.reportRecord(req, r)
+	}()
 	if addr == "" || !c.alive() {
 		return failure(notSent, "no route")
 	}

@@ -36,6 +36,8 @@ type Env struct {
 	Rand func(name string) *rand.Rand
 	// Now is the clients' wall clock. They wait with package time.
 	Now func() time.Time
+	// OnRecord is called for each successful send, pull and pop.
+	OnRecord func(Record)
 }
 
 // Workload is a set of clients with their own topics and groups. Workloads combine freely.
@@ -81,6 +83,7 @@ var workloads = []Workload{
 	{Name: "recreate", start: recreate},
 	{Name: "recreate-pending", start: recreatePending},
 	{Name: "admin", start: admin},
+	{Name: "mqadmin", start: mqadmin},
 	{Name: "grpc", start: grpcCluster, Proxy: true},
 	{Name: "grpc-local", start: grpcLocal, Local: true},
 	{Name: "proxy-remoting", start: proxyRemoting, Proxy: true},
