@@ -64,7 +64,7 @@ var ours = map[string][]string{
 	"internal/controller":  {"access", "certs", "compat", "link", "namesrv", "protocol", "remoting", "vfs", "web", "internal/raftnode", "internal/settings"},
 	"internal/run":         {},
 	"internal/routecheck":  {"compat", "protocol", "remoting", "internal"},
-	"internal/sim":         {"compat", "protocol", "remoting", "store", "vfs", "link", "broker", "namesrv", "proxy", "route", "internal"},
+	"internal/sim":         {"compat", "protocol", "remoting", "store", "vfs", "link", "broker", "namesrv", "proxy", "route", "admin", "internal"},
 	"internal/testkit":     {"internal"},
 	"internal/tidy":        {"compat", "internal"},
 	"internal/handover":    {"protocol/message", "vfs"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/run"
 	"rocketd/protocol/message"
 )
 
@@ -42,7 +43,7 @@ func forwardKeyOf(m *message.Message) forwardKey {
 func (c *Client) startForward(queue Queue, m *message.Message) <-chan error {
 	req, result := c.sendRequest(m), make(chan error, 1)
 	req.Body = append([]byte(nil), req.Body...) // the request can outlive the caller's buffer
-	go func() {
+	run.Spawn("forward", func() { // it ends at the latest when the remoting client is closed
 		ctx, cancel := clockwork.WithTimeout(context.Background(), c.deps.Clock, responseTimeout)
 		defer cancel()
 		err := c.send(ctx, queue.Addr, req)
@@ -50,6 +51,6 @@ func (c *Client) startForward(queue Queue, m *message.Message) <-chan error {
 			err = fmt.Errorf("%s: %w", queue.Broker, err)
 		}
 		result <- err
-	}()
+	})
 	return result
 }
