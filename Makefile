@@ -27,7 +27,7 @@ crash-ext4:
 compatibility:
 	COMPATIBILITY=write sh bin/test java
 
-# Generates the tables in docs/metrics.md from the metrics that rocketd and Apache RocketMQ 5.5.0 export.
+# Generates the tables in docs/metrics.md from the metrics that rocketd and Apache RocketMQ 5.5.1 export.
 metrics:
 	UPDATE_GOLDEN=1 go -C conformance test -count=1 ./metrics
 
@@ -37,6 +37,11 @@ metrics:
 lite:
 	go test -count=1 -run '^TestLiteTopicsModel$$' ./broker -lite.seeds 100
 	TARGET=binary,java go -C conformance test -count=1 -run '^TestLightQueuesAreReplicated$$' ./ha -light.java
+
+# Moves the RocksDB stores of three Java releases to rocketd and back, and prints a table of what each server serves.
+.PHONY: rocksdb
+rocksdb:
+	go -C conformance test -count=1 -v -timeout 45m -parallel 3 -run '^TestRocksDBStoresMoveInAndBack$$' ./interop -rocksdb.all
 
 # Records which requests the Java servers reject for which users.
 .PHONY: access-answers
@@ -113,7 +118,7 @@ bench-send:
 	go -C conformance build -o ../build/ ./bench/floor ./bench/versus
 	build/versus -bin build -java=false -only "send, 4 x 32" $(SENDRATIO)
 
-# Compares rocketd, Apache RocketMQ 5.5.0 and the floor, and updates docs/benchmarks.md.
+# Compares rocketd, Apache RocketMQ 5.5.1 and the floor, and updates docs/benchmarks.md.
 bench-vs-java:
 	go build -o build/ ./cmd/rocketd ./cmd/mqtools
 	go -C conformance build -o ../build/ ./bench/floor ./bench/versus

@@ -19,7 +19,7 @@ import (
 const (
 	enableDLedgerRemedy = "set enableDLegerCommitLog=true with dLegerGroup, dLegerPeers and dLegerSelfId, as in the configuration that wrote the store"
 	plainFilesRemedy    = "if the store never used DLedger, remove that key. If it was converted to DLedger, let the Java Broker run until these files " +
-		"have expired (fileReservedTime), or move them away to discard their messages"
+		"have expired (fileReservedTime), or move them away to discard their messages. Java never deletes the last one, so move that away in any case"
 )
 
 // dledgerMembers returns the ids of the DLedger members that have files in the store.

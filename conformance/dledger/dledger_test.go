@@ -13,21 +13,29 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
+	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 )
 
-// rocketd runs a command of the executable, which the launcher of the NameServer has built.
-func rocketd(t *testing.T, args ...string) string {
+// command returns a command of the executable, which the launcher of the NameServer has built.
+func command(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	in, err := target.Checkout(t.TempDir())
 	require.NoError(t, err)
 	cmd := exec.Command(filepath.Join(in.Root, "build", "rocketd"), args...)
 	cmd.Env = append(os.Environ(), "HOME="+in.Home)
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+func rocketd(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := command(t, args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return string(out)
 }
@@ -141,4 +149,59 @@ func TestSoleMemberGrowsIntoAGroupWithAPreferredLeader(t *testing.T) {
 	term, err := os.ReadFile(filepath.Join(g.Store(1), "dledger-n1", "currterm"))
 	require.NoError(t, err)
 	require.True(t, slices.Contains(strings.Fields(string(term)), "voteLeader=n1"), "%s", term)
+}
+
+// A Java group has two members and was converted from a plain commit log. The test follows the remedies of both errors.
+func TestRemediesForAConvertedPair(t *testing.T) {
+	target.Require(t, target.Java)
+	t.Parallel()
+	g, acked := target.NewDLedgerGroup(t, t.TempDir(), 3, nil), target.Acknowledged{}
+	edit(t, g, 0, "CommitLog=true", "CommitLog=false")
+	g.Start(target.Binary, 0)
+	_, err := g.Send(0, "Old", "plain")
+	require.NoError(t, err)
+	g.Stop()
+	edit(t, g, 0, "CommitLog=false", "CommitLog=true")
+	ofRocketd, _ := filepath.Glob(filepath.Join(g.Store(0), "rocketd.*"))
+	for _, file := range ofRocketd {
+		require.NoError(t, os.Remove(file))
+	}
+	require.NoError(t, exec.Command("cp", "-a", g.Store(0), g.Store(1)).Run())
+	for i := range 2 {
+		edit(t, g, i, ";n2-", "\n#n2-")
+	}
+	g.Start(target.Java, 0, 1)
+	master := g.Master()
+	g.Fill(master, acked)
+	resp, err := g.At(master).Request(remotingtest.Request(protocol.UpdateConsumerOffset, "consumerGroup=TOOLS_CONSUMER queueId=0 commitOffset=7 topic="+target.DLedgerTopic, ""))
+	require.NoError(t, err)
+	require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+	require.Eventually(t, func() bool {
+		offset, _ := g.At(1-master).Committed("TOOLS_CONSUMER", target.DLedgerTopic, 0)
+		return offset == 7
+	}, target.Patience, time.Second, "the slave has the offset")
+	problems := func(i int) string {
+		out, err := command(t, "migrate", "check", "-c", filepath.Join(g.Home(i), "broker.conf")).CombinedOutput()
+		require.Error(t, err, "%s", out)
+		return string(out)
+	}
+	for i := range 2 {
+		require.Contains(t, problems(i), "add a third one")
+		edit(t, g, i, "\n#n2-", ";n2-")
+		require.Contains(t, problems(i), "is a plain commit log file")
+	}
+	g.Stop()
+	for i := range 2 { // Java never deletes the last plain file
+		require.NoError(t, os.RemoveAll(filepath.Join(g.Store(i), "commitlog")))
+	}
+
+	g.Start(target.Binary)
+	master = g.Master()
+	awaitInSync(t, g)
+	offset, err := g.At(master).Committed("TOOLS_CONSUMER", target.DLedgerTopic, 0)
+	require.NoError(t, err)
+	require.EqualValues(t, 7, offset)
+	g.RequireServed(master, acked)
+	g.Kill(master)
+	g.RequireServed(g.Master(), acked)
 }

@@ -16,13 +16,13 @@ import (
 	"rocketd/protocol/message"
 )
 
-// migrateCheck returns the command `rocketd migrate check` for the Broker in home. It builds rocketd if necessary.
-func migrateCheck(t *testing.T, home string) *exec.Cmd {
+// migrate returns a `rocketd migrate` command for the Broker in home. It builds rocketd if necessary.
+func migrate(t *testing.T, command, home string) *exec.Cmd {
 	in, err := target.Checkout(home)
 	require.NoError(t, err)
 	launcher := in.Command("mqbroker", "-h")
 	require.NoError(t, launcher.Run())
-	cmd := exec.Command(filepath.Join(in.Root, "build", "rocketd"), "migrate", "check", "-c", filepath.Join(home, "broker.conf"))
+	cmd := exec.Command(filepath.Join(in.Root, "build", "rocketd"), "migrate", command, "-c", filepath.Join(home, "broker.conf"))
 	cmd.Env = launcher.Env
 	return cmd
 }
@@ -44,7 +44,7 @@ func TestMigrateCheckWhileJavaWrites(t *testing.T) {
 	}
 	for range 5 {
 		var out []byte
-		check, done := migrateCheck(t, home), make(chan error, 1)
+		check, done := migrate(t, "check", home), make(chan error, 1)
 		go func() {
 			var err error
 			out, err = check.CombinedOutput()
@@ -60,7 +60,7 @@ func TestMigrateCheckWhileJavaWrites(t *testing.T) {
 	require.Len(t, want, sent)
 	java.stop()
 
-	out, err := migrateCheck(t, home).CombinedOutput()
+	out, err := migrate(t, "check", home).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "(not in use)")
 	rocketd := start(t, target.Binary, home)
@@ -78,7 +78,7 @@ func TestMigrateCheckListsWhatOnlyJavaReads(t *testing.T) {
 		"authenticationMetadataProvider": "org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider",
 	})
 	java.send("Plain", 0, 0, pairs("KEYS", "k"), "plain")
-	out, err := migrateCheck(t, home).CombinedOutput()
+	out, err := migrate(t, "check", home).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	t.Logf("%s", out)
 
@@ -92,10 +92,10 @@ func TestMigrateCheckListsWhatOnlyJavaReads(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(java.StoreDir(), "batchconsumequeue", "*", "*", "*"))
 		return len(files) > 0
 	})
-	out, err = migrateCheck(t, home).CombinedOutput()
+	out, err = migrate(t, "check", home).CombinedOutput()
 	require.Error(t, err, "%s", out)
 	t.Logf("%s", out)
-	require.Contains(t, string(out), filepath.Join(java.StoreDir(), "config", "users")+" holds ACL 2.0 users")
+	require.Contains(t, string(out), "users: 1")
 	require.Contains(t, string(out), filepath.Join(java.StoreDir(), "batchconsumequeue")+" holds ")
 	java.discard()
 }

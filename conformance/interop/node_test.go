@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package interop runs Apache RocketMQ 5.5.0 and rocketd alternately on one store directory. Each must read what the
+// Package interop runs Apache RocketMQ and rocketd alternately on one store directory. Each must read what the
 // other wrote and continue from there, after a clean shutdown and after kill -9.
 package interop
 
@@ -42,6 +42,14 @@ type node struct {
 	*target.Cluster
 	t      *testing.T
 	client *remoting.Client
+	keys   remoting.Signer
+}
+
+// newClient returns a client that signs with keys and serves the Broker's requests with mux. Both may be nil.
+func newClient(keys remoting.Signer, mux *remoting.Mux) *remoting.Client {
+	cfg := remoting.DefaultClientConfig()
+	cfg.Signer = keys
+	return remoting.NewClient(cfg, mux, zerolog.Nop(), new(net.Dialer).DialContext)
 }
 
 // start starts a server in home, which is kept after the server stops.
@@ -58,9 +66,10 @@ func startWith(t *testing.T, kind target.Kind, home string, keys map[string]stri
 func startWithOptions(t *testing.T, kind target.Kind, o target.Options) *node {
 	t.Helper()
 	target.Require(t, kind)
+	o.RocketdNames = kind == target.Java
 	c, err := target.Start(kind, o)
 	require.NoError(t, err)
-	n := &node{Cluster: c, t: t, client: remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)}
+	n := &node{Cluster: c, t: t, client: newClient(o.Keys, nil), keys: o.Keys}
 	t.Cleanup(func() { _ = c.Close(true) }) // stop any server that a failed test left running
 	return n
 }
@@ -114,6 +123,7 @@ type sent struct {
 	id     string // offset message id
 	txn    string
 	offset int64
+	recall string // the recall handle of a scheduled message
 }
 
 func (n *node) send(topic string, queue int32, sysFlag int32, properties, body string) sent {
@@ -137,13 +147,29 @@ func (n *node) sendAs(code int32, topic string, queue int32, sysFlag int32, prop
 	resp := n.mustCall(cmd)
 	var r protocol.SendResult
 	require.NoError(n.t, protocol.CodecOf[protocol.SendResult]("rmq").Decode(resp.Fields, &r))
-	return sent{id: r.MsgID, txn: r.TransactionID, offset: r.QueueOffset}
+	recall, _ := resp.Field("recallHandle")
+	return sent{id: r.MsgID, txn: r.TransactionID, offset: r.QueueOffset, recall: recall}
 }
 
 // raw sends a request whose header has the given fields.
 func (n *node) raw(code int32, fields ...string) *protocol.Command {
 	n.t.Helper()
 	return n.mustCall(rawRequest(code, fields...))
+}
+
+// withBody is raw for a request that has a body.
+func (n *node) withBody(code int32, body string, fields ...string) {
+	n.t.Helper()
+	cmd := rawRequest(code, fields...)
+	cmd.Body = []byte(body)
+	n.mustCall(cmd)
+}
+
+// topic creates a topic.
+func (n *node) topic(name string, queues int, attributes string) {
+	n.t.Helper()
+	n.raw(protocol.UpdateAndCreateTopic, "topic", name, "defaultTopic", message.DefaultTopic, "readQueueNums", fmt.Sprint(queues), "writeQueueNums", fmt.Sprint(queues),
+		"perm", "6", "topicFilterType", "SINGLE_TAG", "topicSysFlag", "0", "order", "false", "attributes", attributes)
 }
 
 func rawRequest(code int32, fields ...string) *protocol.Command {

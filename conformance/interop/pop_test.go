@@ -17,8 +17,9 @@ import (
 // pop pops messages of the topic Popped and returns their bodies and receipts.
 func (n *node) pop(invisible time.Duration) (bodies []string, receipts []protocol.PopReceipt) {
 	n.t.Helper()
+	// Java 5.3 rejects a pop that it reads 500 ms after bornTime.
 	resp := n.call(rawRequest(protocol.PopMessage, "consumerGroup", "popper", "topic", "Popped", "queueId", "0", "maxMsgNums", "32",
-		"invisibleTime", fmt.Sprint(invisible.Milliseconds()), "pollTime", "0", "bornTime", "0", "initMode", "0"))
+		"invisibleTime", fmt.Sprint(invisible.Milliseconds()), "pollTime", "0", "bornTime", fmt.Sprint(time.Now().Add(time.Minute).UnixMilli()), "initMode", "0"))
 	if resp.Code == protocol.PollingTimeout {
 		return nil, nil
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/conformance/target"
+
 	"rocketd/compat/fastjson"
 )
 
@@ -25,7 +27,9 @@ func record(t *testing.T, name, storeDir string, view map[string]any) {
 	if os.Getenv(recordVariable) == "" {
 		return
 	}
-	out, err := os.Create(filepath.Join("../../store/testdata/java-5.5.0", name+".tar.gz"))
+	dir := "../../store/testdata/java-" + target.PeerRelease
+	require.NoError(t, os.MkdirAll(dir, 0o755))
+	out, err := os.Create(filepath.Join(dir, name+".tar.gz"))
 	require.NoError(t, err)
 	zip, err := gzip.NewWriterLevel(out, gzip.BestCompression)
 	require.NoError(t, err)

@@ -3,97 +3,269 @@
 package interop
 
 import (
+	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/store"
 )
 
-// Java keeps everything in RocksDB. The test follows the remedies of docs/migration.md, and no message, offset or key is
-// lost. The shortcuts that would lose some are rejected.
-func TestRocksDBRemediesLoseNothing(t *testing.T) {
+var (
+	allRocksDBRows = flag.Bool("rocksdb.all", false, "test every Java release with every set of RocksDB options")
+	rocksDBStores  = flag.String("rocksdb.stores", "", "keep the stores that Java writes in this directory, and reuse those that are there")
+)
+
+// rocksDBSetup is a set of options that are tested in one store. Users and ACLs are always in RocksDB.
+type rocksDBSetup struct {
+	name     string
+	releases []string
+	keys     string
+}
+
+const popsInRocksDB = " popConsumerKVServiceInit=true popConsumerKVServiceEnable=true"
+
+var rocksDBSetups = []rocksDBSetup{
+	{"everything", target.Releases[1:], "storeType=defaultRocksDB timerRocksDBEnable=true transRocksDBEnable=true transWriteOriginTransHalfEnable=false " +
+		"indexRocksDBEnable=true indexFileWriteEnable=false indexFileReadEnable=false" + popsInRocksDB},
+	{"queues-and-pops", target.Releases[:1], "storeType=defaultRocksDB" + popsInRocksDB},
+	{"single-database", target.Releases[1:], "storeType=defaultRocksDB useSingleRocksDBForAllConfigs=true useSeparateStorePathForRocksdbCQ=true"},
+	{"v2", target.Releases[1:], "configManagerVersion=v2 storeType=defaultRocksDB"},
+	{"v2-double-write", target.Releases[:1], "configManagerVersion=v2 rocksdbCQDoubleWriteEnable=true"},
+	{"light-queues", target.Releases[1:], "rocksdbCQDoubleWriteEnable=true useSeparateStorePathForRocksdbCQ=true combineCQUseRocksdbForLmq=true"},
+}
+
+// inventoryOptions returns the options of a Broker for fill and leavePending, with additional keys as "k=v k=v".
+func inventoryOptions(home, keys string) target.Options {
+	o := target.Options{Home: home, Keys: rootUser, Broker: maps.Clone(smallFiles)}
+	maps.Copy(o.Broker, target.UserMetadataConfig)
+	maps.Copy(o.Broker, target.QuietJavaBroker)
+	for pair := range strings.FieldsSeq(`authenticationEnabled=true authorizationEnabled=true initAuthenticationUser={"username":"root","password":"root-secret"}
+		innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"root-secret"}
+		enableLmq=true enableMultiDispatch=true recallMessageEnable=true flushConsumerOffsetInterval=1000 cleanResourceInterval=1000
+		transactionTimeOut=1000 transactionCheckInterval=2000 transactionCheckMax=1000 transactionOpMsgMaxSize=1 transactionOpBatchInterval=86400000 ` + keys) {
+		key, value, _ := strings.Cut(pair, "=")
+		o.Broker[key] = value
+	}
+	return o
+}
+
+// rocketd serves everything that a stopped or killed Java Broker kept in RocksDB, and so does Java after `rocketd
+// migrate back`. `make rocksdb` runs all rows.
+func TestRocksDBStoresMoveInAndBack(t *testing.T) {
 	t.Parallel()
-	home := t.TempDir()
-	dir := filepath.Join(home, "store")
-	keys := maps.Clone(smallFiles)
-	maps.Copy(keys, map[string]string{"storeType": "defaultRocksDB", "enableLmq": "true", "enableMultiDispatch": "true",
-		"transRocksDBEnable": "true", "transWriteOriginTransHalfEnable": "false", "timerRocksDBEnable": "true",
-		"indexRocksDBEnable": "true", "indexFileWriteEnable": "false"})
-	java := startWith(t, target.Java, home, keys)
-	schedule := func(key string, dueMs int64, more ...string) {
-		java.send("Timed", 0, 0, pairs(append(more, message.PropTimerDeliverMs, fmt.Sprint(dueMs), "UNIQ_KEY", key)...), key)
+	target.Require(t, target.Java)
+	var rows sync.Map
+	t.Cleanup(func() { printRocksDBTable(&rows) })
+	for i, setup := range rocksDBSetups {
+		for _, release := range setup.releases {
+			if !*allRocksDBRows && (i > 0 || release != target.PeerRelease) {
+				continue
+			}
+			t.Run(release+"-"+setup.name, func(t *testing.T) {
+				t.Parallel()
+				dir := t.TempDir()
+				if *rocksDBStores != "" {
+					dir = filepath.Join(*rocksDBStores, release+"-"+setup.name)
+				}
+				served := setup.javaStores(t, release, dir)
+				var both sync.WaitGroup // not t.Parallel, which would wait for other rows while the messages become due
+				for _, end := range []string{"stopped", "killed"} {
+					both.Go(func() {
+						t.Run(end, func(t *testing.T) {
+							row := &rocksDBRow{java: served.counts(), rocketd: "**failed**", back: "**failed**"}
+							rows.Store(release+" | "+setup.name+" | "+end, row)
+							setup.moveInAndBack(t, release, filepath.Join(dir, end), served, row)
+						})
+					})
+				}
+				both.Wait()
+			})
+		}
 	}
-	tomorrow := time.Now().Add(24 * time.Hour).UnixMilli()
-	schedule("TOMORROW", tomorrow)
-	schedule("FIRST", time.Now().UnixMilli()+3000)
-	for i := range 20 {
-		java.send("Plain", 0, 0, pairs("KEYS", "k", "UNIQ_KEY", fmt.Sprint("P", i), message.PropInnerMultiDispatch, "%LMQ%a"), "m")
+}
+
+// javaStores lets Java write the home directories "stopped" and "killed" in dir, and returns what it served. The
+// killed store is a copy that is made while the process is frozen.
+func (s rocksDBSetup) javaStores(t *testing.T, release, dir string) (served inventory) {
+	record := filepath.Join(dir, "served.json")
+	if text, err := os.ReadFile(record); err == nil {
+		require.NoError(t, json.Unmarshal(text, &served))
+		return served
 	}
-	java.half("commit at once", protocol.TransactionCommit)
-	java.half("commit when checked", protocol.TransactionUnknown)
-	java.half("roll back when checked", protocol.TransactionUnknown)
-	java.commit(message.ToolsConsumerGroup, "Plain", 0, 7)
-	java.commit(message.ToolsConsumerGroup, "%LMQ%a", 0, 7)
-	schedule("DRAINED", time.Now().UnixMilli()+15_000)
-	java.eventually("RocksDB's timer has read its queue", func() bool { return len(java.records("Timed")) > 0 })
+	o := inventoryOptions(filepath.Join(dir, "stopped"), s.keys)
+	o.Release = release
+	require.NoDirExists(t, o.Home, "remove the incomplete store of an earlier run")
+	java := startWithOptions(t, target.Java, o)
+	java.fill(release != target.Releases[0])
+	java.send("Automatic", 0, 0, "", "m")
+	java.expireFirstFile()
+	served = java.inventory()
+	maps.Copy(served, deliveries)
+	for _, kind := range inventoryKinds {
+		assert.NotEmpty(t, served[kind], kind)
+	}
+	java.leavePending(45 * time.Second) // longer than Java's shutdown
+	func() {
+		require.NoError(t, syscall.Kill(java.Broker.PID(), syscall.SIGSTOP))
+		defer syscall.Kill(java.Broker.PID(), syscall.SIGCONT)
+		copyStore(t, o.Home, filepath.Join(dir, "killed"))
+	}()
 	java.stop()
-	_, err := store.Open(smallStore(dir), store.Deps{})
-	require.ErrorContains(t, err, "is needed for 2 open transactions")
-
-	maps.Copy(keys, map[string]string{"timerRocksDBStopScan": "true", "transWriteOriginTransHalfEnable": "true",
-		"transactionTimeOut": "1000", "transactionCheckInterval": "2000", "transactionCheckMax": "1000"})
-	java = startWith(t, target.Java, home, keys)
-	java.newTxProducer()
-	schedule("IN-FILES", time.Now().UnixMilli()+3000)
-	java.eventually("the scheduled messages", func() bool { return len(java.records("Timed")) >= 3 })
-	java.eventually("the check reports only the message for tomorrow", func() bool {
-		out, _ := migrateCheck(t, home).CombinedOutput()
-		return strings.Contains(string(out), "is needed for 1 scheduled messages")
-	})
-	schedule("RECALL", tomorrow, message.PropTimerDelUniqKey, "TOMORROW")
-	java.raw(protocol.ExportRocksDBConfigToJSON, "configType", "topics;subscriptionGroups;consumerOffsets")
-	java.stop()
-	reported := removeUnsupported(t, dir)
-	for _, part := range []string{"consumequeue", "rocksdbstore", "config/topics", "config/subscriptionGroups", "config/consumerOffsets"} {
-		require.Contains(t, reported, filepath.Join(dir, part))
-	}
-	require.NoError(t, os.RemoveAll(filepath.Join(dir, "index")))
-
-	n := startWith(t, target.Binary, home, keys)
-	require.Len(t, n.records("Plain"), 20)
-	light, _ := n.pullLight("topic", "%LMQ%a")
-	require.Len(t, light, 20)
-	require.Len(t, n.records("Timed"), 3)
-	require.Subset(t, n.committedBodies(), []string{"commit at once", "commit when checked"})
-	require.NotContains(t, n.committedBodies(), "roll back when checked")
-	require.Equal(t, 20, n.queryIndex("Plain", "k", "K"))
-	for _, topic := range []string{"Plain", "%LMQ%a"} {
-		offset, _ := n.raw(protocol.QueryConsumerOffset, "consumerGroup", message.ToolsConsumerGroup, "topic", topic, "queueId", "0").Field("offset")
-		require.Equal(t, "7", offset, topic)
-	}
-	n.stop()
-
-	requireUndamaged(t, dir)
-	delays, err := os.ReadFile(filepath.Join(dir, "config", "delayOffset.json"))
+	text, err := json.MarshalIndent(served, "", " ")
 	require.NoError(t, err)
-	rolledBack, err := target.Start(target.Java, target.Options{Home: home, Broker: keys})
-	if err == nil {
-		require.NoError(t, rolledBack.Close(false))
+	require.NoError(t, os.WriteFile(record, text, 0o644))
+	return served
+}
+
+// copyStore copies the store of one home directory to another, with its modification times, and returns the latter.
+func copyStore(t *testing.T, from, to string) string {
+	require.NoError(t, os.MkdirAll(to, 0o755))
+	out, err := exec.Command("cp", "-a", filepath.Join(from, "store"), to).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return to
+}
+
+// moveInAndBack starts rocketd on a copy of Java's store, adds to it, ends as Java did, and rolls back. A pending
+// message can be consumed only once, so Java and rocketd then deliver those from separate copies.
+func (s rocksDBSetup) moveInAndBack(t *testing.T, release, home string, served inventory, row *rocksDBRow) {
+	stopped := filepath.Base(home) == "stopped"
+	o := inventoryOptions(copyStore(t, home, t.TempDir()), s.keys)
+	checked := recoverFromMistakes(t, o, stopped)
+	rocketd := startWithOptions(t, target.Binary, o)
+	note := ""
+	if !stopped && o.Broker["configManagerVersion"] == "v2" && slices.Contains(rocketd.inventory()["queues"], deletedQueue) {
+		require.Regexp(t, "unless you have deleted them.*Deleted", string(checked))
+		rocketd.raw(protocol.DeleteTopicInBroker, "topic", "Deleted")
+		note = " (1)"
 	}
-	require.ErrorContains(t, err, "exited during startup", "Java must not start with storeType=defaultRocksDB")
-	backup, err := os.ReadFile(filepath.Join(dir, "consumequeue_rocksdb", "delayOffset.json"))
+	converted := rocketd.inventory()
+	if s.name == "v2" { // which does not store automatically created topics
+		require.Regexp(t, "create them again.*Automatic", string(checked))
+		rocketd.topic("Automatic", 4, "")
+		require.Len(t, rocketd.records("Automatic"), 1)
+	}
+	rocketd.createUser("added")
+	rocketd.awaitDispatched("Plain", 0, rocketd.send("Plain", 0, 0, pairs("KEYS", "late", "UNIQ_KEY", "ADDED", message.PropInnerMultiDispatch, "%LMQ%b"), "added"))
+	rocketd.commit("%LMQ%device", "%LMQ%b", 0, 3)
+	if stopped {
+		rocketd.stop()
+	} else {
+		rocketd.eventually("the offset to be saved", func() bool {
+			text, _ := os.ReadFile(filepath.Join(rocketd.StoreDir(), "config", "lmqConsumerOffset.json"))
+			return strings.Contains(string(text), "%LMQ%b@")
+		})
+		rocketd.kill()
+	}
+	requireUndamaged(t, rocketd.StoreDir())
+
+	rocketd = startWithOptions(t, target.Binary, inventoryOptions(copyStore(t, o.Home, t.TempDir()), s.keys))
+	extended := rocketd.inventory()
+	for _, kind := range []string{"users", "offsets", "messages", "keys", "light"} {
+		assert.Subset(t, extended[kind], converted[kind], kind)
+		assert.Len(t, extended[kind], len(converted[kind])+1, kind)
+	}
+	if stopped && strings.Contains(s.keys, popsInRocksDB) {
+		rocketd.requireReplicated(o.Broker)
+	}
+	rocketd.awaitDeliveries(converted, stopped)
+	rocketd.discard()
+	row.rocketd = converted.compare(t, "rocketd", served) + note
+
+	o.Release = release
+	if stopped && release == target.PeerRelease {
+		require.ErrorContains(t, startError(t, target.Java, o), "exited during startup", "a rollback with the RocksDB keys would hide messages")
+	}
+	migrateBack(t, o)
+	if stopped {
+		removeStaleDatabases(t, home, inventoryOptions(copyStore(t, o.Home, t.TempDir()), ""), extended)
+	}
+	maps.Copy(extended, deliveries)
+	java := startWithOptions(t, target.Java, o)
+	back := java.inventory()
+	java.awaitDeliveries(back, stopped)
+	java.discard()
+	row.back = back.compare(t, "Java after the rollback", extended)
+}
+
+// migrateBack runs `rocketd migrate back`, removes the keys that it names from broker.conf and o, and runs it again.
+func migrateBack(t *testing.T, o target.Options) {
+	out, err := migrate(t, "back", o.Home).CombinedOutput()
+	require.Error(t, err, "%s", out)
+	named := regexp.MustCompile(`run the command again: (.*)`).FindSubmatch(out)
+	require.NotNil(t, named, "%s", out)
+	file := filepath.Join(o.Home, "broker.conf")
+	text, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, delays, backup, "the manual restores the delay offsets from this file")
-	_, err = store.Open(smallStore(dir), store.Deps{})
-	require.ErrorContains(t, err, "a failed start of Java")
+	for key := range strings.SplitSeq(string(named[1]), ", ") {
+		delete(o.Broker, key)
+		text = regexp.MustCompile(`(?m)^`+key+`=.*\n`).ReplaceAll(text, nil)
+	}
+	require.NoError(t, os.WriteFile(file, text, 0o644))
+	out, err = migrate(t, "back", o.Home).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+type rocksDBRow struct{ java, rocketd, back string }
+
+func (v inventory) counts() string {
+	var counts []string
+	for _, kind := range inventoryKinds {
+		counts = append(counts, fmt.Sprint(len(v[kind])))
+	}
+	return strings.Join(counts, " ")
+}
+
+// compare reports each difference from want as an error, and returns a cell of the table.
+func (v inventory) compare(t *testing.T, server string, want inventory) string {
+	without := func(a, b []string) []string {
+		return slices.DeleteFunc(slices.Clone(a), func(item string) bool { return slices.Contains(b, item) })
+	}
+	var differing []string
+	for _, kind := range inventoryKinds {
+		if got := v[kind]; !slices.Equal(got, want[kind]) {
+			t.Errorf("%s, %s: %d instead of %d; missing %q, unexpected %q", server, kind, len(got), len(want[kind]), without(want[kind], got), without(got, want[kind]))
+			differing = append(differing, kind)
+		}
+	}
+	if differing != nil {
+		return v.counts() + ", **different " + strings.Join(differing, ", ") + "**"
+	}
+	return v.counts() + ", equal"
+}
+
+func printRocksDBTable(rows *sync.Map) {
+	var lines []string
+	for name, value := range rows.Range {
+		row := value.(*rocksDBRow)
+		lines = append(lines, fmt.Sprintf("| %s | %s | %s | %s |\n", name, row.java, row.rocketd, row.back))
+	}
+	slices.Sort(lines)
+	fmt.Printf(`| Java | Options | End | Java served | rocketd serves | Java serves after migrate back |
+|---|---|---|---|---|---|
+%s
+The numbers count: %s.
+"light" are the messages of light queues and lite topics. Under "Java served", the last three are what it had delivered or still had to.
+"equal" compares every item with the previous server. Before the rollback, rocketd adds a user with an ACL, a message and an offset.
+(1) After a deleted topic was deleted again. Its queue had returned, with a warning, because v2 cannot tell it from an automatically created topic.
+
+`, strings.Join(lines, ""), strings.Join(inventoryKinds, ", "))
+	for _, setup := range rocksDBSetups {
+		fmt.Printf("* %s: ACL 2.0, `%s`\n", setup.name, setup.keys)
+	}
 }

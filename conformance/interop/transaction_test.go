@@ -5,7 +5,6 @@ package interop
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,7 +34,7 @@ func (n *node) newTxProducer() *txProducer {
 	d := &txProducer{n: n, checks: map[string]int{}}
 	mux := remoting.NewMux(zerolog.Nop())
 	remoting.Handle(mux, protocol.CheckTransactionState, remoting.NewLane("checks", 100, false), d.check)
-	d.client = remoting.NewClient(remoting.DefaultClientConfig(), mux, zerolog.Nop(), new(net.Dialer).DialContext)
+	d.client = newClient(n.keys, mux)
 	n.t.Cleanup(func() { _ = d.client.Close() })
 	beat := protocol.NewRequest[protocol.Empty](protocol.HeartBeat, nil)
 	beat.Body = []byte(`{"clientID":"decider","consumerDataSet":[],"producerDataSet":[{"groupName":"deciders"}]}`)
@@ -58,10 +57,14 @@ func (d *txProducer) check(_ context.Context, c *remoting.Call, h *protocol.Chec
 	if strings.HasPrefix(body, "commit") {
 		decision = protocol.TransactionCommit
 	}
-	return nil, c.Peer().Oneway(protocol.NewRequest(protocol.EndTransaction, &protocol.EndTransactionHeader{
+	end := protocol.NewRequest(protocol.EndTransaction, &protocol.EndTransactionHeader{
 		ProducerGroup: "deciders", TranStateTableOffset: h.TranStateTableOffset, CommitLogOffset: h.CommitLogOffset, CommitOrRollback: decision,
-		FromTransactionCheck: true, MsgID: h.MsgID, TransactionID: h.TransactionID,
-	}))
+		FromTransactionCheck: true, MsgID: h.MsgID, TransactionID: h.TransactionID, Topic: "Decided",
+	})
+	if d.n.keys != nil {
+		d.n.keys.Sign(end)
+	}
+	return nil, c.Peer().Oneway(end)
 }
 
 func (d *txProducer) times(body string) int {
@@ -81,7 +84,7 @@ func (n *node) half(body string, decision int32) int64 {
 		return s.offset
 	}
 	n.mustCall(protocol.NewRequest(protocol.EndTransaction, &protocol.EndTransactionHeader{
-		ProducerGroup: "deciders", TranStateTableOffset: s.offset, CommitLogOffset: phyOffset, CommitOrRollback: decision, MsgID: s.id,
+		ProducerGroup: "deciders", TranStateTableOffset: s.offset, CommitLogOffset: phyOffset, CommitOrRollback: decision, MsgID: s.id, Topic: "Decided",
 	}))
 	return s.offset
 }

@@ -2,7 +2,7 @@
 
 // Command javapeer runs one Java NameServer and Broker for all test processes of a run. It writes their addresses to
 // FILE and stops them when its standard input is closed. If FILE.keep exists at that time, their logs and store are
-// kept.
+// kept. RELEASE selects an earlier release of Apache RocketMQ.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"rocketd/conformance/target"
 )
@@ -22,10 +23,13 @@ func main() {
 }
 
 func run() error {
-	if len(os.Args) != 2 {
-		return errors.New("usage: javapeer FILE")
+	o := target.SharedOptions
+	if len(os.Args) == 3 && slices.Contains(target.Releases, os.Args[2]) {
+		o.Release = os.Args[2]
+	} else if len(os.Args) != 2 {
+		return fmt.Errorf("usage: javapeer FILE [RELEASE], where RELEASE is one of %v", target.Releases)
 	}
-	c, err := target.Start(target.Java, target.SharedOptions)
+	c, err := target.Start(target.Java, o)
 	if err != nil {
 		return err
 	}

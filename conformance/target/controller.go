@@ -58,7 +58,7 @@ func StartControllers(kind Kind, home string, size int, keys map[string]string) 
 
 func (c *Controllers) launch(i int) (running, error) {
 	if c.Kind == Java {
-		return java(c.MemberHome(i), "controller.out", FastJavaServer("256m"), "org.apache.rocketmq.controller.ControllerStartup", "-c", c.ConfigFile(i))
+		return java(PeerRelease, c.MemberHome(i), "controller.out", FastJavaServer("256m"), "org.apache.rocketmq.controller.ControllerStartup", "-c", c.ConfigFile(i))
 	}
 	return binary(c.MemberHome(i), "mqcontroller", "-c", c.ConfigFile(i))
 }

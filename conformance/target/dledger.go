@@ -113,7 +113,7 @@ func (g *DLedgerGroup) Start(kind Kind, members ...int) {
 		home, file := g.Home(i), filepath.Join(g.Home(i), "broker.conf")
 		g.Members[i].launch = map[Kind]func() (running, error){
 			Binary: func() (running, error) { return binary(home, "mqbroker", "-c", file) },
-			Java:   func() (running, error) { return javaBroker(home, file, FastJavaServer("512m")) },
+			Java:   func() (running, error) { return javaBroker(PeerRelease, home, file, FastJavaServer("512m")) },
 			Java4:  func() (running, error) { return java4(home, "broker", "BrokerStartup", file) },
 		}[kind]
 		return g.Members[i].Start()

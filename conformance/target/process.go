@@ -185,20 +185,24 @@ func (c *Cluster) quietKeys(kind Kind, keys map[string]string) {
 	}
 }
 
-func javaNames(home, file string, jvm []string) (running, error) {
-	return java(home, "namesrv.out", jvm, "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", file)
+func javaNames(release, home, file string, jvm []string) (running, error) {
+	return java(release, home, "namesrv.out", jvm, "org.apache.rocketmq.namesrv.NamesrvStartup", "-c", file)
 }
 
-func javaBroker(home, file string, jvm []string) (running, error) {
-	return java(home, "broker.out", jvm, "org.apache.rocketmq.broker.BrokerStartup", "-c", file)
+func javaBroker(release, home, file string, jvm []string) (running, error) {
+	return java(release, home, "broker.out", jvm, "org.apache.rocketmq.broker.BrokerStartup", "-c", file)
 }
 
-func java(home, out string, jvm []string, class string, args ...string) (running, error) {
-	lib, err := JavaLib()
+func java(release, home, out string, jvm []string, class string, args ...string) (running, error) {
+	pom := "peer"
+	if release != "" && release != PeerRelease {
+		pom = "server-" + release
+	}
+	lib, err := Jars(pom)
 	if err != nil {
 		return nil, err
 	}
-	return Spawn(JavaCommand(home, lib, jvm, class, args...), filepath.Join(home, out))
+	return Spawn(JavaCommand(home, filepath.Join(lib, "*"), jvm, class, args...), filepath.Join(home, out))
 }
 
 // JavaCommand returns the command for a Java server with the given home directory, class path, JVM flags and main

@@ -121,7 +121,7 @@ func (c *Cluster) addBroker(folder string, kind Kind, keys map[string]string) (*
 	case kind == Binary:
 		s.launch = func() (running, error) { return binary(home, "mqbroker", "-c", file) }
 	case kind == Java:
-		s.launch = func() (running, error) { return javaBroker(home, file, c.serverFlags("512m")) }
+		s.launch = func() (running, error) { return javaBroker(PeerRelease, home, file, c.serverFlags("512m")) }
 	}
 	return s, s.Start()
 }

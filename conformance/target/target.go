@@ -30,7 +30,7 @@ type Kind string
 const (
 	InProc Kind = "inproc" // rocketd, in the test process
 	Binary Kind = "binary" // rocketd, started by the launcher scripts in bin/
-	Java   Kind = "java"   // Apache RocketMQ 5.5.0, from its published jars
+	Java   Kind = "java"   // Apache RocketMQ, from its published jars
 )
 
 // Chosen returns the kinds in the comma-separated environment variable TARGET. The default is inproc.
@@ -107,6 +107,9 @@ type Options struct {
 	PlainACL  string            // the text of conf/plain_acl.yml, for a Broker with aclEnable=true
 	Keys      remoting.Signer   // signs the requests that Cluster's methods send to the Broker
 	Clock     clockwork.Clock   // of an in-process Broker; nil is the system clock
+
+	Release      string // of the Java NameServer and the first Broker, if it has no Proxy; the default is PeerRelease
+	RocketdNames bool   // a Java Broker registers with rocketd's NameServer, which saves a JVM
 }
 
 // UserMetadataConfig has the keys that let a Java Broker store users and ACLs, without enabling authentication.
@@ -156,14 +159,16 @@ func Start(kind Kind, o Options) (*Cluster, error) {
 		c.Names.launch = func() (running, error) { return inprocNames(names) }
 		c.Broker.launch = func() (running, error) { return inprocBroker(broker, o.Clock) }
 	case Binary:
-		c.Names.launch = func() (running, error) { return binary(c.Home, "mqnamesrv", "-c", names) }
 		c.Broker.launch = func() (running, error) { return binary(c.Home, "mqbroker", "-c", broker) }
 	case Java:
-		c.Names.launch = func() (running, error) { return javaNames(c.Home, names, c.serverFlags("256m")) }
-		c.Broker.launch = func() (running, error) { return javaBroker(c.Home, broker, c.serverFlags("512m")) }
+		c.Names.launch = func() (running, error) { return javaNames(o.Release, c.Home, names, c.serverFlags("256m")) }
+		c.Broker.launch = func() (running, error) { return javaBroker(o.Release, c.Home, broker, c.serverFlags("512m")) }
 	case Java4:
 		c.Names.launch = func() (running, error) { return java4(c.Home, "namesrv", "NamesrvStartup", names) }
 		c.Broker.launch = func() (running, error) { return java4(c.Home, "broker", "BrokerStartup", broker) }
+	}
+	if kind == Binary || o.RocketdNames {
+		c.Names.launch = func() (running, error) { return binary(c.Home, "mqnamesrv", "-c", names) }
 	}
 	if o.Proxy != nil {
 		if err := c.launchWithProxy(brokerPort, o); err != nil {

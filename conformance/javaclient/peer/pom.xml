@@ -5,23 +5,23 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>rocketd</groupId>
   <artifactId>peer</artifactId>
-  <version>5.5.0</version>
+  <version>5.5.1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-namesrv</artifactId>
-      <version>5.5.0</version>
+      <version>5.5.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-broker</artifactId>
-      <version>5.5.0</version>
+      <version>5.5.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-tools</artifactId>
-      <version>5.5.0</version>
+      <version>5.5.1</version>
     </dependency>
   </dependencies>
   <build>
