@@ -5,11 +5,14 @@
 package broker
 
 import (
+	"context"
 	"math"
 	"time"
 
 	"rocketd/broker/internal/lite"
+	"rocketd/broker/internal/replication"
 	"rocketd/protocol"
+	"rocketd/remoting"
 )
 
 // LiteSettings configures lite topics, which need `enableLmq` and `enableMultiDispatch`.
@@ -64,6 +67,14 @@ func (b *Broker) newLite(cfg *Config) *lite.Service {
 		ReadError: b.readError, Route: b.registrar.Route, RemoteQueues: b.registrar.RemoteQueues,
 		Unacknowledged: b.pops.Unacknowledged,
 	})
+}
+
+// notify serves NOTIFICATION, which for a lite consumer goes where its pops go.
+func (b *Broker) notify(ctx context.Context, c *remoting.Call, h *protocol.NotificationHeader) (*protocol.NotificationResult, error) {
+	if h.LiteConsumer != nil && *h.LiteConsumer {
+		return replication.Forwarded(b.replication, maxSuspend, b.lite.Notify)(ctx, c, h)
+	}
+	return b.pops.Notify(ctx, c, h)
 }
 
 func liteSubscriptionNeeds(body *protocol.LiteSubscriptionBody) (needs []protocol.Need) {

@@ -520,3 +520,36 @@ func TestALiteClientIDBelongsToItsFirstUser(t *testing.T) {
 		require.Equal(t, "a0", liteBodies(c.pop("")))
 	})
 }
+
+func TestLiteNotificationWaitsForTheClientsLiteTopics(t *testing.T) {
+	withLiteBroker(t, nil, func(t *testing.T, b *liteBroker) {
+		c := b.consumer("S", "c")
+		notify := func() <-chan string {
+			done := make(chan string, 1)
+			go func() {
+				hasMsg, _ := c.must(protocol.Notification, "isLiteConsumer=true clientId=c consumerGroup=S topic=P queueId=-1 pollTime=5000 bornTime=0", "").Field("hasMsg")
+				done <- hasMsg
+			}()
+			synctest.Wait()
+			return done
+		}
+		c.send("other", "x")
+		require.Equal(t, "false", <-notify())
+
+		began, early := time.Now(), notify()
+		c.change("PARTIAL_ADD", "a")
+		late := notify()
+		require.Zero(t, len(early)+len(late))
+		c.send("a", "1")
+		require.Equal(t, "true true", <-early+" "+<-late)
+		c.ack(c.pop("")...)
+
+		before, popped, after := notify(), c.poll(""), notify()
+		c.send("a", "2")
+		require.Equal(t, "2", liteBodies(c.decode(<-popped)), "a notification passes its wake-up on")
+		require.Less(t, time.Since(began), time.Second)
+		<-before
+		<-after
+		require.Equal(t, 2.0, b.metric("rocketmq_lmq_number"))
+	})
+}

@@ -93,7 +93,7 @@ func newLanes(cfg *Config) lanes {
 }
 
 // requests builds the table of request handlers. Each request needs the same ACL permissions as in Java
-// (conformance/rights), so the same policies work for both. A comment marks each row that is stricter.
+// (conformance/rights), so the same policies work for both. A comment marks each row that differs.
 func (b *Broker) requests() *remoting.Mux {
 	options := append(unsupportedRequests(), remoting.WithInterceptor(b.deps.Intercept), b.auth.Guard.Audit.Changes(), remoting.WithFailureHook(b.diagnosis.RequestFailed))
 	if guard := b.Guard(); guard != nil {
@@ -122,7 +122,7 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.SendBatchMessage, l.send, b.send, remoting.Keys("v2"), noEstimate, batched, sendOutcomes, remoting.Needs(protocol.Pub), light)
 	// Unlike Java, this checks the permission on the message's topic; otherwise any group could obtain any message.
 	remoting.Handle(m, protocol.ConsumerSendMsgBack, l.sendBack, forThisBroker(b, b.sendBack), remoting.Needs(protocol.Sub), remoting.NeedsBy(b.messageAt("offset", protocol.Sub)))
-	// Java requires no permission for replies.
+	// Unlike Java, a reply to the cluster's reply topic needs no permission.
 	remoting.Handle(m, protocol.SendReplyMessage, l.reply, b.sendReply, noEstimate, remoting.Needs(protocol.Pub), remoting.NeedsBy(b.replyNeeds))
 	remoting.Handle(m, protocol.SendReplyMessageV2, l.reply, b.sendReply, remoting.Keys("v2"), noEstimate, remoting.Needs(protocol.Pub), remoting.NeedsBy(b.replyNeeds))
 
@@ -130,26 +130,23 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	// check-back it is the half message topic.
 	remoting.Handle(m, protocol.EndTransaction, l.endTransaction, b.endTransaction, remoting.NeedsBy(b.messageAt("commitLogOffset", protocol.Pub)))
 
-	// Unlike Java, a group may not pull from the retry topics of other groups.
 	remoting.Handle(m, protocol.PullMessage, l.pull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
-	// Java checks no permission
 	remoting.Handle(m, protocol.LitePullMessage, l.litePull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
 
 	// The handlers are in ratelimit.go, pop.go, internal/popservice.
 	remoting.Handle(m, protocol.PopMessage, l.pop, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.throttledPop)), remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.PeekMessage, l.pop, forThisBroker(b, b.pops.Peek), remoting.Needs(protocol.Sub))
-	remoting.Handle(m, protocol.Notification, l.pop, forThisBroker(b, b.pops.Notify), remoting.LongPolls(), remoting.Needs(protocol.Sub))
+	remoting.Handle(m, protocol.Notification, l.pop, forThisBroker(b, b.notify), remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.PollingInfo, l.pop, b.pops.PollingInfo, remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.AckMessage, l.ack, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.pops.Ack)), remoting.NeedsBy(poppedNeeds))
-	// Java checks no permission
 	remoting.Handle(m, protocol.BatchAckMessage, l.ack, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.pops.AckBatch)), remoting.NeedsBy(inBody(ackNeeds)))
 	remoting.Handle(m, protocol.ChangeMessageInvisibleTime, l.ack, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.pops.ChangeInvisibleTime)), remoting.NeedsBy(poppedNeeds))
 
 	// The handlers are in query.go.
 	remoting.Handle(m, protocol.QueryMessage, l.query, b.queryMessage, remoting.Needs(protocol.Sub|protocol.Get))
-	// This also checks the permission on the stored message's topic; Java trusts the optional topic in the request.
+	// This also checks the permission on the stored message's topic; Java compares it with the optional topic in the request.
 	remoting.Handle(m, protocol.ViewMessageByID, l.query, b.viewMessage, remoting.Needs(protocol.Get), remoting.NeedsBy(b.messageAt("offset", protocol.Get)))
-	// Offset lookups accept the Sub permission too. Java requires Get, which stalls consumers that only have Sub.
+	// Offset lookups accept the Sub permission too. For the minimum, Java requires Get, which stalls consumers that only have Sub.
 	remoting.Handle(m, protocol.SearchOffsetByTimestamp, l.admin, forThisBroker(b, b.searchOffset), remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.GetMaxOffset, l.admin, forThisBroker(b, b.maxOffset), remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.GetMinOffset, l.admin, forThisBroker(b, b.minOffset), remoting.Needs(protocol.Sub|protocol.Get))
@@ -159,16 +156,13 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.UpdateConsumerOffset, l.consumer, forThisBroker(b, b.updateConsumerOffset), remoting.Needs(protocol.Sub|protocol.Update))
 
 	// The handlers are in assignment.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.QueryAssignment, l.loadBalance, b.queryAssignment, remoting.NeedsBy(inBody(assignmentNeeds)))
-	// Java checks no permission
 	remoting.Handle(m, protocol.SetMessageRequestMode, l.loadBalance, replication.Replicated(b.replication, b.setRequestMode), remoting.NeedsBy(inBody(modeNeeds)))
 
 	// The handlers are in clients.go, internal/clients.
 	remoting.Handle(m, protocol.HeartBeat, l.heartbeat, b.clients.Heartbeat, remoting.NeedsBy(b.heartbeatNeeds))
 	remoting.Handle(m, protocol.UnregisterClient, l.client, b.clients.Unregister, remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.GetConsumerListByGroup, l.consumer, b.clients.ConsumerList, remoting.Needs(protocol.Sub|protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.CheckClientConfig, l.client, b.checkClientConfig, remoting.NeedsBy(inBody(clientConfigNeeds)))
 
 	// The handlers are in recall.go.
@@ -179,8 +173,7 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.UnlockBatchMQ, l.consumer, b.clients.Unlock, remoting.NeedsBy(inBody(lockNeeds)))
 }
 
-// liteRequests registers the requests for lite topics, none of which Java checks. Acks and changes of invisible time
-// come through b.pops.
+// liteRequests registers the requests for lite topics. Acks and changes of invisible time come through b.pops.
 func (b *Broker) liteRequests(m *remoting.Mux, l lanes) {
 	pop := func(ctx context.Context, c *remoting.Call, h *protocol.PopLiteHeader) (*protocol.PopLiteResult, error) {
 		return throttlePop(b, c, h.Topic, h.ConsumerGroup, &h.PollMs, func() (*protocol.PopLiteResult, error) { return b.lite.Pop(ctx, c, h) })
@@ -193,18 +186,15 @@ func (b *Broker) liteRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.GetLiteTopicInfo, l.relay, b.lite.TopicInfo, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.GetLiteClientInfo, l.admin, b.lite.ClientInfo, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.GetLiteGroupInfo, l.admin, b.lite.GroupInfo, remoting.Needs(protocol.Get))
-	remoting.Handle(m, protocol.TriggerLiteDispatch, l.admin, b.lite.TriggerDispatch, remoting.Needs(protocol.Get))
+	remoting.Handle(m, protocol.TriggerLiteDispatch, l.admin, b.lite.TriggerDispatch, remoting.Needs(protocol.Update))
 }
 
 // electionRequests registers the admin requests that Java's Controller serves, and its notification.
 func (b *Broker) electionRequests(m *remoting.Mux, l lanes) {
 	// The handlers are in internal/replication/controller.go.
 	remoting.Handle(m, protocol.ControllerElectMaster, l.relay, b.replication.ElectMaster, remoting.NeedsCluster(protocol.Update))
-	// Java checks no permission
 	remoting.Handle(m, protocol.ControllerGetMetadataInfo, l.admin, b.replication.ControllerMetadata, remoting.NeedsCluster(protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.ControllerGetSyncStateData, l.relay, b.replication.SyncStateData, remoting.NeedsCluster(protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetBrokerEpochCache, l.admin, b.replication.BrokerEpochs, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.NotifyBrokerRoleChanged, l.admin, b.replication.RoleChanged, remoting.NeedsCluster(protocol.Update))
 }
@@ -231,31 +221,27 @@ func (b *Broker) adminRequests(m *remoting.Mux, l lanes) {
 
 	// The handlers are in admin_topic.go, internal/monitor/offsets.go.
 	remoting.Handle(m, protocol.UpdateAndCreateTopic, l.relay, replication.Replicated(b.replication, b.createTopic), remoting.Needs(protocol.Create))
-	// Java checks no permission
 	remoting.Handle(m, protocol.UpdateAndCreateTopicList, l.relay, replication.Replicated(b.replication, b.createTopicList), remoting.NeedsBy(inBody(topicListNeeds)))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetAllTopicConfig, l.admin, replication.Chunked(b.replication, b.allTopicConfig), remoting.NeedsList(protocol.ResourceTopic))
 	remoting.Handle(m, protocol.GetTopicStatsInfo, l.admin, b.monitor.TopicStats, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.DeleteTopicInBroker, l.relay, replication.Replicated(b.replication, b.deleteTopic), remoting.Needs(protocol.Delete))
 	remoting.Handle(m, protocol.GetTopicConfig, l.admin, b.topicConfig, remoting.Needs(protocol.Get))
 
+	// The handlers are in admin_deletelist.go.
+	remoting.Handle(m, protocol.DeleteTopicInBrokerList, l.relay, replication.Replicated(b.replication, b.deleteTopicList), remoting.NeedsBy(inBody((*topicDeletions).needs)))
+	remoting.Handle(m, protocol.DeleteSubscriptionGroupList, l.relay, replication.Replicated(b.replication, b.deleteGroupList), remoting.NeedsBy(inBody((*groupDeletions).needs)))
+
 	// The handler is in statictopic.go.
 	remoting.Handle(m, protocol.UpdateAndCreateStaticTopic, l.relay, replication.Replicated(b.replication, b.createStaticTopic), remoting.Needs(protocol.Create))
 
 	// The handlers are in clean.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.CleanExpiredConsumeQueue, l.admin, b.cleanExpiredQueues, remoting.NeedsCluster(protocol.Update))
-	// Java checks no permission
 	remoting.Handle(m, protocol.CleanUnusedTopic, l.relay, replication.Replicated(b.replication, b.cleanUnusedTopics), remoting.NeedsCluster(protocol.Update))
-	// Java checks no permission
 	remoting.Handle(m, protocol.DeleteExpiredCommitLog, l.admin, b.deleteExpiredCommitLog, remoting.NeedsCluster(protocol.Update))
 
 	// The handlers are in admin_group.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.UpdateAndCreateSubscriptionGroup, l.relay, replication.Replicated(b.replication, b.createGroup), remoting.NeedsBy(inBody(groupNeeds)))
-	// Java checks no permission
 	remoting.Handle(m, protocol.UpdateAndCreateSubscriptionGroupList, l.relay, replication.Replicated(b.replication, b.createGroupList), remoting.NeedsBy(inBody(groupListNeeds)))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetAllSubscriptionGroupConfig, l.admin, replication.Chunked(b.replication, b.allGroupConfig), remoting.NeedsList(protocol.ResourceGroup))
 	remoting.Handle(m, protocol.GetSubscriptionGroupConfig, l.admin, b.groupConfig, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.DeleteSubscriptionGroup, l.relay, replication.Replicated(b.replication, b.deleteGroup), remoting.Needs(protocol.Delete))
@@ -270,25 +256,18 @@ func (b *Broker) statusRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.QueryTopicConsumeByWho, l.admin, b.topicConsumers, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.QueryTopicsByConsumer, l.admin, b.consumedTopics, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.QuerySubscriptionByConsumer, l.admin, b.groupSubscription, remoting.Needs(protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetSystemTopicListFromBroker, l.admin, b.systemTopics, remoting.NeedsList(protocol.ResourceTopic))
 	remoting.Handle(m, protocol.GetConsumerConnectionList, l.admin, b.consumerConnection, remoting.Needs(protocol.Get))
 
 	// The handlers are in admin_config.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.UpdateBrokerConfig, l.admin, b.updateBrokerConfig, remoting.NeedsCluster(protocol.Update))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetBrokerConfig, l.admin, b.getBrokerConfig, remoting.NeedsCluster(protocol.Get))
 
 	// The handlers are in tables.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetAllConsumerOffset, l.admin, replication.Chunked(b.replication, b.tableText), remoting.NeedsCluster(protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetAllDelayOffset, l.relay, b.replication.WithLeases(b.tableText), remoting.NeedsCluster(protocol.Get))
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetAllMessageRequestMode, l.admin, replication.Chunked(b.replication, b.tableText), remoting.NeedsList(protocol.ResourceTopic), remoting.NeedsList(protocol.ResourceGroup))
 
-	// Java requires no permission for the timer and HA status requests.
 	remoting.Handle(m, protocol.GetTimerCheckPoint, l.admin, b.timerCheckPoint, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.GetTimerMetrics, l.admin, emptyTimerMetrics, remoting.NeedsList(protocol.ResourceTopic))
 	remoting.Handle(m, protocol.GetBrokerHAStatus, l.admin, b.replication.HAStatus, remoting.NeedsCluster(protocol.Get))
@@ -299,7 +278,6 @@ func (b *Broker) statusRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.ResetMasterFlushOffset, l.admin, b.replication.ResetMasterFlushOffset, remoting.NeedsCluster(protocol.Update))
 
 	// The handlers are in admin_pop.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.PopRollback, l.admin, b.exportPops, remoting.NeedsCluster(protocol.Update))
 
 	// The handlers are in consumequeue.go.
@@ -309,7 +287,6 @@ func (b *Broker) statusRequests(m *remoting.Mux, l lanes) {
 // statsRequests registers the requests for statistics.
 func (b *Broker) statsRequests(m *remoting.Mux, l lanes) {
 	// The handlers are in admin_stats.go.
-	// Java checks no permission
 	remoting.Handle(m, protocol.GetBrokerRuntimeInfo, l.admin, b.brokerRuntimeInfo, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.ViewBrokerStatsData, l.admin, b.viewStats, remoting.NeedsCluster(protocol.Get))
 

@@ -118,6 +118,8 @@ func goodRequests(stored, half, givenUp *message.Message) map[int32]goodRequest 
 		protocol.GetAllSubscriptionGroupConfig:        {"groupSeq=0 maxGroupNum=10", ""},
 		protocol.GetSubscriptionGroupConfig:           {"group=G", ""},
 		protocol.DeleteSubscriptionGroup:              {"groupName=Doomed cleanOffset=true", ""},
+		protocol.DeleteSubscriptionGroupList:          {"", `{"groupNameList":["Doomed"],"cleanOffset":true}`},
+		protocol.DeleteTopicInBrokerList:              {"", `{"topicList":["Doomed"]}`},
 		protocol.UpdateAndGetGroupForbidden:           {"group=G topic=Doomed readable=true", ""},
 		protocol.QueryTopicsByConsumer:                {"group=G", ""},
 		protocol.QuerySubscriptionByConsumer:          {"group=G topic=T", ""},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// ledger.go: the list of all known differences between rocketd and Apache RocketMQ 5.5.0. The entries are in the
+// ledger.go: the list of all known differences between rocketd and Apache RocketMQ 5.5.1. The entries are in the
 // ledger_*.go files, by area. LEDGER.md is generated from them (go generate ./compat). internal/tidy checks that each
 // request code is served, only sent, or listed here.
 

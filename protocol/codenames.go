@@ -20,7 +20,7 @@ func RequestName(code int32) string {
 	return strconv.Itoa(int(code))
 }
 
-// RequestCodes calls fn for every request code that Java 5.5.0 declares, in no particular order.
+// RequestCodes calls fn for every request code that Java 5.5.1 declares, in no particular order.
 func RequestCodes(fn func(code int32, name string)) {
 	for code, name := range requestNames {
 		fn(code, name)
@@ -263,6 +263,8 @@ var requestNames = map[int32]string{
 	AuthGetAcl:                           "AUTH_GET_ACL",
 	AuthListAcl:                          "AUTH_LIST_ACL",
 	SwitchTimerEngine:                    "SWITCH_TIMER_ENGINE",
+	DeleteTopicInBrokerList:              "DELETE_TOPIC_IN_BROKER_LIST",
+	DeleteSubscriptionGroupList:          "DELETE_SUBSCRIPTION_GROUP_LIST",
 	PopMessage:                           "POP_MESSAGE",
 	AckMessage:                           "ACK_MESSAGE",
 	PeekMessage:                          "PEEK_MESSAGE",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Request codes and response codes of release 5.5.0, in numeric order. Java: RequestCode, RemotingSysResponseCode,
+// Request codes and response codes of release 5.5.1, in numeric order. Java: RequestCode, RemotingSysResponseCode,
 // ResponseCode. The two are numbered independently: 17 is UpdateAndCreateTopic in a request and TopicNotExist in a
 // response.
 
@@ -164,6 +164,8 @@ const (
 	AuthGetAcl                           int32 = 3009
 	AuthListAcl                          int32 = 3010
 	SwitchTimerEngine                    int32 = 5001
+	DeleteTopicInBrokerList              int32 = 5002
+	DeleteSubscriptionGroupList          int32 = 5003
 	PopMessage                           int32 = 200050
 	AckMessage                           int32 = 200051
 	PeekMessage                          int32 = 200052

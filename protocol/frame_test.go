@@ -289,7 +289,7 @@ func TestNames(t *testing.T) {
 	require.ErrorIs(t, &FrameError{Reason: "r", Err: cause}, cause)
 	count := 0
 	RequestCodes(func(int32, string) { count++ })
-	require.Equal(t, 174, count, "the 169 codes of 5.5.0, and 5 for the accounts of 4.x")
+	require.Equal(t, 176, count, "the 171 codes of 5.5.1, and 5 for the accounts of 4.x")
 }
 
 // sendFrames returns one send request for each header format and request code.

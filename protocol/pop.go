@@ -194,6 +194,8 @@ type NotificationHeader struct {
 	AttemptID      string `rmq:"attemptId,omitempty"`
 	ExpressionType string `rmq:"expType,omitempty"`
 	Expression     string `rmq:"exp,omitempty"`
+	LiteConsumer   *bool  `rmq:"isLiteConsumer"`
+	ClientID       string `rmq:"clientId,omitempty"` // of a lite consumer
 	RPC
 }
 

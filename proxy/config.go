@@ -50,6 +50,10 @@ type Config struct {
 	MaxUnreadBytes int64 `conf:"grpcMaxUnreadBytes,static"`
 	// Idle time after which the server sends a keepalive ping. The client has a third of this time to respond.
 	KeepAliveMs int32 `conf:"grpcServerKeepAliveTimeMillis,static"`
+	// The minimum interval between a client's keepalive pings. A client that pings more often is disconnected.
+	PermitKeepAliveMs int32 `conf:"grpcServerPermitKeepAliveTimeMillis,static"`
+	// Whether a client may send keepalive pings while it has no call in progress.
+	PermitKeepAliveWithoutCalls bool `conf:"grpcServerPermitKeepAliveWithoutCalls,static"`
 
 	// Maximum size of a message body, in bytes. 0: only the Broker's limit applies.
 	MaxMessageSize int `conf:"maxMessageSize,static"`
@@ -148,6 +152,8 @@ func DefaultConfig() Config {
 		GrpcServerPort:               8081,
 		RemotingListenPort:           8080,
 		MaxUnreadBytes:               256 << 20,
+		PermitKeepAliveMs:            10_000,
+		PermitKeepAliveWithoutCalls:  true,
 		KeepAliveMs:                  60_000,
 		MaxMessageSize:               4 << 20,
 		MaxUserPropertySize:          16 << 10,
@@ -191,6 +197,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("grpcMaxUnreadBytes=%d: at least 1048576 is needed", c.MaxUnreadBytes)
 	case c.KeepAliveMs < 1000:
 		return fmt.Errorf("grpcServerKeepAliveTimeMillis=%d: at least 1000 is needed", c.KeepAliveMs)
+	case c.PermitKeepAliveMs < 0:
+		return fmt.Errorf("grpcServerPermitKeepAliveTimeMillis=%d: at least 0 is needed", c.PermitKeepAliveMs)
 	case c.MaxMessageSize < 0:
 		return fmt.Errorf("maxMessageSize=%d: at least 0 is needed", c.MaxMessageSize)
 	case c.MinPollMs < 0 || c.MaxPollMs < c.MinPollMs:

@@ -75,7 +75,6 @@ const (
 	readBuffer       = 8 << 10 // bytes per connection, a quarter of gRPC's default: TLS connections never free it
 	flowWindow       = 1 << 20 // fixed flow control window, as in Java; dynamic sizing costs a ping on most requests
 	maxCalls         = 20_000  // concurrent calls per connection, as for parked remoting requests
-	minPingInterval  = 10 * time.Second
 	connIdleTimeout  = 2 * time.Minute
 	drainTimeout     = 5 * time.Second
 	handshakeTimeout = 10 * time.Second // shutdown waits for unfinished handshakes; gRPC's default is two minutes
@@ -115,12 +114,13 @@ func New(cfg Config, deps Deps) (*Server, error) {
 
 // newGRPCServer returns a server whose stream workers are already running, so the caller must stop it.
 func (s *Server) newGRPCServer() *grpc.Server {
-	pingAfter := time.Duration(s.cfg.KeepAliveMs) * time.Millisecond // keepalive pings detect half-open connections
+	minPingInterval := max(time.Duration(s.cfg.PermitKeepAliveMs)*time.Millisecond, 1) // gRPC takes 0 for 5 minutes
+	pingAfter := time.Duration(s.cfg.KeepAliveMs) * time.Millisecond                   // keepalive pings detect half-open connections
 	server := grpc.NewServer(append(s.transport.ServerOptions(),
 		grpc.MaxConcurrentStreams(maxCalls),
 		grpc.ReadBufferSize(readBuffer),
 		grpc.StaticStreamWindowSize(flowWindow), grpc.StaticConnWindowSize(flowWindow),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: s.cfg.PermitKeepAliveWithoutCalls}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: connIdleTimeout, Time: pingAfter, Timeout: pingAfter / 3}),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.MaxHeaderListSize(maxMetadata),
 		grpc.InTapHandle(s.beginCall),

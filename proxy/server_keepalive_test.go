@@ -67,23 +67,7 @@ func TestKeepaliveClosesOnlyHalfOpenConnections(t *testing.T) {
 func TestPingsAreAcknowledgedUnlessTooFrequent(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	nc, err := net.Dial("tcp", grpctest.Serve(t, rmqtest.Start(t)))
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = nc.Close() })
-	require.NoError(t, nc.SetDeadline(time.Now().Add(time.Minute)))
-	_, err = io.WriteString(nc, http2.ClientPreface)
-	require.NoError(t, err)
-	frames := http2.NewFramer(nc, nc)
-	require.NoError(t, frames.WriteSettings())
-	next := func() http2.Frame {
-		for {
-			frame, err := frames.ReadFrame()
-			require.NoError(t, err)
-			if kind := frame.Header().Type; kind == http2.FramePing || kind == http2.FrameGoAway {
-				return frame
-			}
-		}
-	}
+	frames, next := dialHTTP2(t, grpctest.Serve(t, rmqtest.Start(t)))
 	for _, pause := range []time.Duration{0, 0, 0, 12 * time.Second, 0} {
 		<-time.After(pause) // gRPC uses the real clock
 		require.NoError(t, frames.WritePing(false, [8]byte{}))
@@ -92,4 +76,42 @@ func TestPingsAreAcknowledgedUnlessTooFrequent(t *testing.T) {
 	away, ok := next().(*http2.GoAwayFrame)
 	require.True(t, ok)
 	require.Equal(t, "too_many_pings", string(away.DebugData()))
+}
+
+func TestPermittedPingsAreConfigurable(t *testing.T) {
+	t.Parallel()
+	for withoutCalls, want := range map[bool]http2.FrameType{true: http2.FramePing, false: http2.FrameGoAway} {
+		srv, cfg := rmqtest.Start(t), proxy.DefaultConfig()
+		cfg.PermitKeepAliveMs, cfg.PermitKeepAliveWithoutCalls = 0, withoutCalls
+		frames, next := dialHTTP2(t, serveWith(t, srv, localBroker(srv), cfg))
+		for range 4 {
+			require.NoError(t, frames.WritePing(false, [8]byte{}))
+			require.IsType(t, new(http2.PingFrame), next())
+		}
+		if withoutCalls {
+			require.NoError(t, frames.WritePing(false, [8]byte{}))
+		}
+		require.Equal(t, want, next().Header().Type)
+	}
+}
+
+// dialHTTP2 opens a connection without calls. next returns the server's next PING or GOAWAY frame.
+func dialHTTP2(t *testing.T, endpoint string) (frames *http2.Framer, next func() http2.Frame) {
+	nc, err := net.Dial("tcp", endpoint)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = nc.Close() })
+	require.NoError(t, nc.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = io.WriteString(nc, http2.ClientPreface)
+	require.NoError(t, err)
+	frames = http2.NewFramer(nc, nc)
+	require.NoError(t, frames.WriteSettings())
+	return frames, func() http2.Frame {
+		for {
+			frame, err := frames.ReadFrame()
+			require.NoError(t, err)
+			if kind := frame.Header().Type; kind == http2.FramePing || kind == http2.FrameGoAway {
+				return frame
+			}
+		}
+	}
 }

@@ -12,7 +12,7 @@ import (
 
 // The key counts are the numbers of setters in the released jars, including inherited ones.
 func TestKeysOfJava(t *testing.T) {
-	for want, keys := range map[int][]string{242: brokerKeys, 215: storeKeys, 18: nettyServerKeys, 20: nettyClientKeys, 26: authKeys, 22: namesrvKeys} {
+	for want, keys := range map[int][]string{250: brokerKeys, 221: storeKeys, 18: nettyServerKeys, 20: nettyClientKeys, 26: authKeys, 22: namesrvKeys} {
 		require.Len(t, keys, want)
 	}
 	all := Ignored()

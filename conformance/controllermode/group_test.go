@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package controllermode tests replica groups in controller mode that mix rocketd and Apache RocketMQ 5.5.0. The tests
+// Package controllermode tests replica groups in controller mode that mix rocketd and Apache RocketMQ 5.5.1. The tests
 // that restart Java servers take minutes and run only with -controllermode.full (make ha).
 package controllermode
 

@@ -44,7 +44,7 @@ func goOfTheManual(t *testing.T, _ *server) program {
 
 func javaOfTheManual(t *testing.T, srv *server) program {
 	target.Require(t, target.Java)
-	client, err := target.Jars("client-5.5.0")
+	client, err := target.Jars("client-5.5.1")
 	require.NoError(t, err)
 	drivers, err := target.Jars("jdbc")
 	require.NoError(t, err)

@@ -117,6 +117,10 @@ var calls = []call{
 	{"send for the day after tomorrow", sending(func(m *v2.Message) {
 		m.SystemProperties.DeliveryTimestamp = timestamppb.New(time.Now().Add(48 * time.Hour))
 	}), ""},
+	{"send a scheduled transactional message", sending(func(m *v2.Message) {
+		m.Topic.Name, m.SystemProperties.MessageType = m.Topic.Name+"Tx", v2.MessageType_TRANSACTION
+		m.SystemProperties.DeliveryTimestamp = timestamppb.New(time.Now().Add(time.Hour))
+	}), "grpc-scheduled-transaction"},
 
 	{"receive without settings", func(r *raw, topic, group string) (statusResponse, error) {
 		return r.received(topic, group, &v2.ReceiveMessageRequest{})
@@ -188,6 +192,7 @@ func TestResponseCodes(t *testing.T) {
 	responses := map[target.Kind]*[]string{target.Binary: {}, target.Java: {}}
 	each(t, func(t *testing.T, c *target.Cluster) {
 		topic, group := newTopic(t, c, "NORMAL", 1), newGroup(t, c, nil)
+		require.NoError(t, c.ShareTopic(topic+"Tx", "+message.type=TRANSACTION", 1))
 		for _, row := range calls {
 			resp := formatStatus(row.do(dial(t, c), topic, group))
 			resp = strings.NewReplacer(topic, "TOPIC", group, "GROUP").Replace(resp)

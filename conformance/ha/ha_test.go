@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ha tests master-slave replication between rocketd and Apache RocketMQ 5.5.0, in both directions.
+// Package ha tests master-slave replication between rocketd and Apache RocketMQ 5.5.1, in both directions.
 package ha
 
 import (

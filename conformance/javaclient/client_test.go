@@ -161,7 +161,7 @@ func (q queue) String() string {
 // sent is a Java SendResult.
 type sent struct {
 	SendStatus, MsgID, OffsetMsgID, RegionID string
-	RecallHandle                             string // only with client 5.5.0
+	RecallHandle                             string // not with client 4.9.8
 	MessageQueue                             queue
 	QueueOffset                              int64
 	TraceOn                                  bool

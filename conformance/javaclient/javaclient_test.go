@@ -27,7 +27,7 @@ var shared target.Pool
 // The client releases that scenarios run with. forms adds the binary (ROCKETMQ) header format, for scenarios with
 // request headers that others do not cover.
 var (
-	releases = []release{{version: "4.9.8"}, {version: "5.5.0"}}
+	releases = []release{{version: "4.9.8"}, {version: "5.5.1"}}
 	forms    = append(releases[:2:2], release{version: "5.5.0", form: "ROCKETMQ"})
 )
 

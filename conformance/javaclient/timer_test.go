@@ -43,7 +43,7 @@ func TestSendScheduledMessages(t *testing.T) {
 	})
 }
 
-// The 5.5.0 client can recall a scheduled message before it is due.
+// A 5.x client can recall a scheduled message before it is due.
 func TestRecallScheduledMessages(t *testing.T) {
 	recall := target.Options{Broker: map[string]string{"recallMessageEnable": "true"}}
 	eachAlone(t, forms[1:], recall, func(t *testing.T, j *client) {

@@ -131,7 +131,7 @@ func TestMetricsMatchJava(t *testing.T) {
 	target.Require(t, target.Java)
 	clusters, statistics := map[target.Kind]*target.Cluster{}, map[target.Kind][]string{}
 	for _, kind := range []target.Kind{target.Java, target.Binary} {
-		d := runWorkload(t, kind, map[string]string{"metricsExporterType": "PROM"})
+		d := runWorkload(t, kind, map[string]string{"metricsExporterType": "PROM", "enableLmq": "true", "enableMultiDispatch": "true"})
 		clusters[kind], statistics[kind] = d.c, d.popStatistics()
 	}
 	require.NotEmpty(t, statistics[target.Java])
@@ -152,7 +152,7 @@ func TestMetricsMatchJava(t *testing.T) {
 
 // scrapePair adds a slave and returns the replication metrics of master and slave.
 func scrapePair(t *testing.T, c *target.Cluster) map[string]*dto.MetricFamily {
-	slave, err := c.AddSlave(target.Binary, map[string]string{"metricsLabel": "zone:a,no pair,b-c:d"})
+	slave, err := c.AddSlave(target.Binary, map[string]string{"metricsLabel": "zone:a,no pair,b-c:d", "enableLmq": "true", "enableMultiDispatch": "true"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, slave.Kill()) })
 	found := map[string]*dto.MetricFamily{}
@@ -203,7 +203,7 @@ func tables(java, rocketd map[string]*dto.MetricFamily) string {
 	const head = "| metric | type | labels | meaning |\n|---|---|---|---|\n"
 	return "With the same names, labels and histogram buckets as in Apache RocketMQ:\n\n" + head + same.String() +
 		"\nrocketd only:\n\n" + head + own.String() +
-		"\nApache RocketMQ 5.5.0 only:\n\n| metric | reason |\n|---|---|\n" + absent.String()
+		"\nApache RocketMQ 5.5.1 only:\n\n| metric | reason |\n|---|---|\n" + absent.String()
 }
 
 func labels(f *dto.MetricFamily) string {

@@ -79,5 +79,9 @@ func (d *driver) run(limit time.Duration, words ...string) (printed, error) {
 		return printed{}, err
 	}
 	errors, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(second, "="))
-	return printed{string(out), string(errors)}, err
+	return printed{string(out), string(errors)}.maskRelease(), err
+}
+
+func (p printed) maskRelease() printed {
+	return printed{target.MaskRelease(p.out), target.MaskRelease(p.err)}
 }

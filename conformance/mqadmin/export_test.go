@@ -29,7 +29,7 @@ func TestExportedMetrics(t *testing.T) {
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)
 			require.NoError(t, os.Remove(file))
-			return moving.ReplaceAllString(string(text), "${1}0")
+			return moving.ReplaceAllString(target.MaskRelease(string(text)), "${1}0")
 		}
 		_, err := r.java.run(time.Minute, words...)
 		require.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 	"rocketd/conformance/target"
 )
 
-// olderScript lists the expected output of rocketd admin against 4.x servers. It is not compared with the Java 5.5.0
+// olderScript lists the expected output of rocketd admin against 4.x servers. It is not compared with the Java 5.5.1
 // mqadmin, which fails on some of these commands.
 var olderScript = []struct{ line, out, err string }{
 	{line: "updateTopic -c DefaultCluster -t One -r 2 -w 2", out: "create topic to {broker} success."},

@@ -119,7 +119,7 @@ var sending = map[string]bool{"sendMessage": true, "sendMsgStatus": true, "check
 func runTool(words ...string) printed {
 	var out, err bytes.Buffer
 	admin.Main(words, &out, &err, func(string) string { return "" })
-	return printed{out.String(), err.String()}
+	return printed{out.String(), err.String()}.maskRelease()
 }
 
 // unservedOption returns the ledger ID for unsupported commands if rocketd admin rejected an option of step i as

@@ -68,7 +68,7 @@ parentheses are entries of [LEDGER.md](../../LEDGER.md), which explain what diff
 func Markdown(entries []Entry) string {
 	var out strings.Builder
 	out.WriteString(intro)
-	out.WriteString("## Remoting clients\n\nEach column is a client and the server that it ran against: rocketd or Apache RocketMQ 5.5.0. `go` is the official\n" +
+	out.WriteString("## Remoting clients\n\nEach column is a client and the server that it ran against: rocketd or Apache RocketMQ 5.5.1. `go` is the official\n" +
 		"Go client, and `java` the Java client. `ROCKETMQ headers` is the binary header format, as opposed to JSON.\n\n")
 	features := tableOf(Features, entries)
 	features.write(&out, "feature", slices.Sorted(maps.Keys(features.cells)))

@@ -10,9 +10,11 @@ import java.nio.charset.StandardCharsets;
 import java.util.Base64;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.List;
 import java.util.stream.Collectors;
 import org.apache.rocketmq.auth.authorization.builder.DefaultAuthorizationContextBuilder;
 import org.apache.rocketmq.auth.authorization.context.DefaultAuthorizationContext;
+import org.apache.rocketmq.auth.authorization.exception.AuthorizationException;
 import org.apache.rocketmq.auth.config.AuthConfig;
 import org.apache.rocketmq.common.action.Action;
 import org.apache.rocketmq.common.resource.ResourceType;
@@ -35,7 +37,14 @@ public class Demands {
         ChannelHandlerContext sender = channel.pipeline().firstContext();
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.US_ASCII));
         for (String line; (line = in.readLine()) != null; ) {
-            results.println(builder.build(sender, request(line.split(" ", -1))).stream()
+            List<DefaultAuthorizationContext> all;
+            try {
+                all = builder.build(sender, request(line.split(" ", -1)));
+            } catch (AuthorizationException e) {
+                results.println("rejected");
+                continue;
+            }
+            results.println(all.stream()
                 .sorted(Comparator.comparing((DefaultAuthorizationContext required) -> required.getResource().getResourceType() == ResourceType.GROUP)
                     .thenComparing(Demands::text))
                 .map(Demands::text).distinct().collect(Collectors.joining(", ")));

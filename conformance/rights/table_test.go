@@ -60,7 +60,7 @@ type verdicts [senders]string
 
 var (
 	authenticationError = regexp.MustCompile(`(?i)username cannot be null|check signature failed|No accessKey is configured|authentication header|authentication failed`)
-	authorizationError  = regexp.MustCompile(`has no permission to access|No default permission|Need admin permission|parse authorization context|Authorization failed`)
+	authorizationError  = regexp.MustCompile(`has no permission to access|No default permission|Need admin permission|authorization context|does not match consumer group|is null\.$|Authorization failed`)
 )
 
 func verdictOf(text string, served bool) string {
@@ -264,7 +264,7 @@ func (c *securedCluster) tryBroker(served []request, java map[string]verdicts, p
 // The ledger entry access-rights covers the rows for which Java requires other permissions.
 func TestS9EveryRequestWithUsers(t *testing.T) {
 	t.Parallel()
-	java := javaVerdicts(t, "testdata/java-5.5.0.txt", target.Java, withUsers(target.Java), toBroker)
+	java := javaVerdicts(t, "testdata/java-5.5.1.txt", target.Java, withUsers(target.Java), toBroker)
 	c := startSecured(t, target.Binary, withUsers(target.Binary))
 	for name, got := range c.tryMethods() {
 		requireVerdicts(t, name, got, expectedForMethod(name))

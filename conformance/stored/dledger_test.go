@@ -57,7 +57,7 @@ func writeDLedgerArchives(t *testing.T, kind target.Kind) {
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "acknowledged.json"), text, 0o644))
 		require.NoError(t, os.MkdirAll(dledgerArchives, 0o755))
-		version := map[target.Kind]string{target.Java: "5.5.0", target.Java4: "4.9.7"}[kind]
+		version := map[target.Kind]string{target.Java: target.PeerRelease, target.Java4: "4.9.7"}[kind]
 		out, err := exec.Command("tar", "--sparse", "--hole-detection=raw", "--owner=0", "--group=0", "-czf", filepath.Join(dledgerArchives, version+"-"+end+".tar.gz"),
 			"-C", dir, "acknowledged.json", "n0/store", "n1/store", "n2/store").CombinedOutput()
 		require.NoError(t, err, "%s", out)

@@ -63,6 +63,18 @@ var adminRows = []*family{
 			createTopic(p, n)
 		},
 	},
+	{
+		code: protocol.DeleteTopicInBrokerList, to: toBroker, after: []probe{topicProbe}, body: `{"topicList":["{own}none","{topic}","{topic}"]}`,
+		each: func(p *pair, n *names) {
+			n.renew("topic")
+			createTopic(p, n)
+		},
+		rows: []row{
+			{name: "no names", body: new(`{"topicList":[]}`)},
+			{name: "blank name", body: new(`{"topicList":["{topic}"," "]}`)},
+			{name: "system topic", body: new(`{"topicList":["{topic}","TBW102"]}`)},
+		},
+	},
 	{code: protocol.GetTopicConfig, to: toBroker, prepare: createTopic, params: []param{text("topic", "{topic}"), boolean("lo", "false")}},
 	{
 		code: protocol.UpdateAndCreateSubscriptionGroup, to: toBroker, each: newGroupName, after: []probe{groupProbe},

@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"rocketd/compat"
+	"rocketd/conformance/target"
 )
 
 // Aspect is the kind of a difference between two responses.
@@ -131,17 +134,29 @@ func Compare(java, rocketd Exchange, scope Scope) []Difference {
 		return []Difference{{Envelope, "response", java.describe(), rocketd.describe()}}
 	}
 	j, o := java.Response, rocketd.Response
+	for _, e := range []*Exchange{&java, &rocketd} {
+		mask := e.Mask
+		e.Mask = func(text string) string { return mask(target.MaskRelease(text)) }
+	}
 	c := comparison{scope: scope}
 	c.same(Envelope, "form", j.Form.String(), o.Form.String())
 	c.same(Code, "code", fmt.Sprint(j.Code), fmt.Sprint(o.Code))
 	c.same(Envelope, "flag", fmt.Sprint(j.Flag), fmt.Sprint(o.Flag))
 	c.same(Envelope, "language", j.Language, o.Language)
-	c.same(Envelope, "version", fmt.Sprint(j.Version), fmt.Sprint(o.Version))
+	c.same(Envelope, "version", fmt.Sprint(reportedVersion(j.Version)), fmt.Sprint(o.Version))
 	c.members(j, o)
 	c.remark(j.Remark, o.Remark, java.Mask, rocketd.Mask)
 	c.fields(j, o, java.Mask, rocketd.Mask)
 	c.body(java, rocketd)
 	return c.found
+}
+
+// reportedVersion is target.MaskRelease for a version number.
+func reportedVersion(java int32) int32 {
+	if java == peerVersion {
+		return compat.Version
+	}
+	return java
 }
 
 // code returns the response code, or -1 if there is no response.

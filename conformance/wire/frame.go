@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package wire sends identical raw requests to Apache RocketMQ 5.5.0 and to rocketd, in both header formats, and
+// Package wire sends identical raw requests to Apache RocketMQ 5.5.1 and to rocketd, in both header formats, and
 // compares the responses field by field. The tables of requests are in the test files.
 //
 // frame.go: encodes and decodes frames. It does not use the protocol package, because that package is under test.
@@ -50,7 +50,7 @@ type Request struct {
 
 const (
 	oneway      = 2
-	peerVersion = 513 // V5_5_0
+	peerVersion = 515 // V5_5_1
 	bytesLength = 4
 )
 

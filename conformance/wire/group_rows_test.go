@@ -53,12 +53,17 @@ var groupRows = []*family{
 	},
 	{
 		code: protocol.DeleteSubscriptionGroup, to: toBroker, prepare: createTopic, after: []probe{groupProbe, committed},
-		each: func(p *pair, n *names) {
-			n.renew("group")
-			createGroup(p, n)
-			p.must(toBroker, protocol.UpdateConsumerOffset, n, "", "consumerGroup", "{group}", "topic", "{topic}", "queueId", "0", "commitOffset", "0")
-		},
+		each:   newGroupWithOffset,
 		params: []param{text("groupName", "{group}"), boolean("cleanOffset", "true")},
+	},
+	{
+		code: protocol.DeleteSubscriptionGroupList, to: toBroker, prepare: createTopic, each: newGroupWithOffset, after: []probe{groupProbe, committed},
+		body: `{"cleanOffset":true,"groupNameList":["{own}none","{group}"]}`,
+		rows: []row{
+			{name: "offsets are kept", body: new(`{"groupNameList":["{group}"]}`)},
+			{name: "no names", body: new(`{"groupNameList":[]}`)},
+			{name: "blank name", body: new(`{"cleanOffset":true,"groupNameList":["{group}",null]}`)},
+		},
 	},
 	{
 		code: protocol.UpdateAndGetGroupForbidden, to: toBroker, prepare: topicAndGroup,
@@ -75,4 +80,10 @@ var groupRows = []*family{
 	{code: protocol.QueryTopicsByConsumer, to: toBroker, prepare: twoConsumed, params: []param{text("group", "{group}")}},
 	{code: protocol.QuerySubscriptionByConsumer, to: toBroker, prepare: twoConsumed, params: []param{text("group", "{group}"), text("topic", "{topic}")}},
 	{code: protocol.GetSystemTopicListFromBroker, to: toBroker},
+}
+
+func newGroupWithOffset(p *pair, n *names) {
+	n.renew("group")
+	createGroup(p, n)
+	p.must(toBroker, protocol.UpdateConsumerOffset, n, "", "consumerGroup", "{group}", "topic", "{topic}", "queueId", "0", "commitOffset", "0")
 }

@@ -151,10 +151,19 @@ func (s *liteScript) pop(name, counts string, allow ...*rule) {
 	s.n.put("receipt", receipt(java), receipt(rocketd))
 }
 
+func (s *liteScript) notification(name, hasMsg string) {
+	s.t.Helper()
+	got := s.same("notification, "+name, protocol.Notification, litePop+"isLiteConsumer=true queueId=-1 pollTime=0", "", protocol.Success)
+	require.Equal(s.t, hasMsg, got[rocketd].Response.Field("hasMsg"), name)
+}
+
 func (s *liteScript) deliveries() {
 	s.same("unknown client", protocol.PopLiteMessage, litePop+"maxMsgNum=2 pollTime=0", "", protocol.PollingTimeout)
+	s.notification("before the subscription", "false")
 	s.same("subscribe", protocol.LiteSubscriptionCtl, "", subscription("PARTIAL_ADD", "c", "{group}", `"liteTopicSet":["a"]`), protocol.Success)
+	s.notification("ready", "true")
 	s.pop("first delivery", "0;0")
+	s.notification("blocked", "false")
 	s.same("blocked", protocol.PopLiteMessage, litePop+"maxMsgNum=2 pollTime=0", "", protocol.PollingTimeout)
 	s.same("ack beyond the end", protocol.AckMessage, liteAck+"offset=9", "", protocol.NoMessage)
 	s.same("ack", protocol.AckMessage, liteAck+"offset=0", "", protocol.Success)

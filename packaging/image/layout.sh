@@ -50,7 +50,7 @@ ln -s "$home/bin/mqnamesrv" "$root/usr/local/bin/nameserver"
 # These are the versions that Apache RocketMQ has published as images.
 for version in 4.3.0 4.3.2 4.4.0 4.5.0 4.5.1 4.5.2 4.6.0 4.6.1 4.7.0 4.7.1 4.8.0 \
 	4.9.0 4.9.1 4.9.2 4.9.3 4.9.4 4.9.5 4.9.6 4.9.7 4.9.8 \
-	5.0.0 5.1.0 5.1.1 5.1.2 5.1.3 5.1.4 5.2.0 5.3.0 5.3.1 5.3.2 5.3.3 5.3.4 5.4.0 5.5.0; do
+	5.0.0 5.1.0 5.1.1 5.1.2 5.1.3 5.1.4 5.2.0 5.3.0 5.3.1 5.3.2 5.3.3 5.3.4 5.4.0 5.5.0 5.5.1; do
 	[ -e "$root/home/rocketmq/rocketmq-$version" ] || ln -s "$home" "$root/home/rocketmq/rocketmq-$version"
 	ln -s "$home" "$root/opt/rocketmq-$version"
 done

@@ -35,14 +35,22 @@ const (
 
 // Pop serves POP_LITE_MESSAGE.
 func (s *Service) Pop(_ context.Context, c *remoting.Call, h *protocol.PopLiteHeader) (*protocol.PopLiteResult, error) {
+	if err := s.admit(h); err != nil {
+		return &protocol.PopLiteResult{}, err
+	}
+	return s.popOnce(c, h)
+}
+
+// admit prepares the header of a new request, which may be parked.
+func (s *Service) admit(h *protocol.PopLiteHeader) error {
 	h.BornMs = s.nowMs() // the client's clock may differ by more than the polling time
 	if len(h.ClientID) > maxIDBytes || len(h.AttemptID) > maxIDBytes {
-		return &protocol.PopLiteResult{}, protocol.Errorf(protocol.InvalidParameter, "clientId and attemptId may have at most %d bytes", maxIDBytes)
+		return protocol.Errorf(protocol.InvalidParameter, "clientId and attemptId may have at most %d bytes", maxIDBytes)
 	}
 	// The strings are slices of the whole request header, which would otherwise stay in memory.
 	h.ClientID, h.AttemptID, h.RPC = strings.Clone(h.ClientID), strings.Clone(h.AttemptID), protocol.RPC{}
 	h.ConsumerGroup, h.Topic = strings.Clone(h.ConsumerGroup), strings.Clone(h.Topic)
-	return s.popOnce(c, h)
+	return nil
 }
 
 // pop is one attempt to serve a request.
@@ -139,17 +147,19 @@ func (s *Service) fillOrPark(c *remoting.Call, p *pop, m mode) (int32, error) {
 		}
 		s.fill(p, g, cl)
 	}
+	h := p.PopLiteHeader
+	again := func() (any, error) { return s.popOnce(c, h) }
 	switch {
 	case p.total > 0:
 		return protocol.Success, nil
 	case p.err != nil:
 		return 0, s.ReadError(p.err)
 	case cl != nil && g.clients[cl.id] == cl:
-		return s.park(c, p.PopLiteHeader, cl.inbox.key, waiterGroup), nil
+		return s.park(c, h, cl.inbox.key, waiterGroup, again), nil
 	case p.ReportUnknown:
 		return 0, protocol.Errorf(protocol.SubscriptionNotExist, "the Broker %s has no lite subscription of the client %s", s.BrokerName, p.ClientID)
 	}
-	return s.park(c, p.PopLiteHeader, inboxKey(p.ConsumerGroup, p.ClientID), ""), nil
+	return s.park(c, h, inboxKey(p.ConsumerGroup, p.ClientID), "", again), nil
 }
 
 // fill reads ready lite topics until the response is full. The caller holds s.mu, which is released during each read.
@@ -250,7 +260,7 @@ func (s *Service) release(p *pop) {
 
 // park parks a call under key. Any code other than Success means that it was not parked. The caller holds s.mu, so no
 // lite topic can become ready unnoticed.
-func (s *Service) park(c *remoting.Call, h *protocol.PopLiteHeader, key longpoll.Key, group string) int32 {
+func (s *Service) park(c *remoting.Call, h *protocol.PopLiteHeader, key longpoll.Key, group string, again func() (any, error)) int32 {
 	cfg := s.Config()
 	end := time.UnixMilli(afterMs(h.BornMs, min(h.PollMs, cfg.MaxPollTime.Milliseconds())))
 	if h.PollMs <= 0 || h.MaxMsgNum == 0 || !s.Clock.Now().Before(end.Add(-minPollTime)) {
@@ -261,7 +271,7 @@ func (s *Service) park(c *remoting.Call, h *protocol.PopLiteHeader, key longpoll
 	}
 	retry := func() (any, error) {
 		defer s.passOn(h)
-		return s.popOnce(c, h)
+		return again()
 	}
 	parked := s.Parked.Park(longpoll.Parking{Deadline: end, Peer: c.PeerID(), Group: group, Wake: func() {
 		if !c.TryResume(retry) {
@@ -275,7 +285,8 @@ func (s *Service) park(c *remoting.Call, h *protocol.PopLiteHeader, key longpoll
 	return protocol.Success
 }
 
-// passOn wakes another pop if a woken one has left a lite topic ready, for example because it was rejected.
+// passOn wakes another pop if a woken one has left a lite topic ready, for example because it was rejected or is a
+// notification.
 func (s *Service) passOn(h *protocol.PopLiteHeader) {
 	s.mu.Lock()
 	defer s.unlock()

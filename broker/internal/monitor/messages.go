@@ -19,6 +19,7 @@ var (
 	brokerGauges   metrics.Table
 	permission     = brokerGauges.Row("rocketmq_broker_permission", "The Broker's permission: 2 write, 4 read, 6 both.")
 	topicNumber    = brokerGauges.Row("rocketmq_topic_number", "Number of topics.")
+	lmqNumber      = brokerGauges.Row("rocketmq_lmq_number", "Number of light queues and lite topics. Only with light queues enabled.")
 	groupNumber    = brokerGauges.Row("rocketmq_consumer_group_number", "Number of consumer groups, connected or not.")
 	watermark      = brokerGauges.Row("rocketmq_processor_watermark", "Requests in progress, by processor.", "processor")
 	parkedRequests = brokerGauges.Row("rocketd_parked_requests", "Long-polling requests that are waiting for a message.")
@@ -29,6 +30,9 @@ func (m *Monitor) collectSizes(s *metrics.Scrape) {
 	s.Send(permission, int64(m.Settings().Permission))
 	topics, _ := m.Topics.All()
 	s.Send(topicNumber, int64(len(topics)))
+	if m.store.HasLightQueues() {
+		s.Send(lmqNumber, int64(m.store.LightQueueCount()))
+	}
 	groups, _ := m.Groups.All()
 	s.Send(groupNumber, int64(len(groups)))
 	for processor, lane := range m.Lanes {

@@ -19,6 +19,7 @@ import (
 var forwardedRequests = []int32{
 	protocol.UpdateAndCreateTopic, protocol.UpdateAndCreateTopicList, protocol.UpdateAndCreateStaticTopic, protocol.DeleteTopicInBroker,
 	protocol.UpdateAndCreateSubscriptionGroup, protocol.UpdateAndCreateSubscriptionGroupList, protocol.DeleteSubscriptionGroup,
+	protocol.DeleteTopicInBrokerList, protocol.DeleteSubscriptionGroupList,
 	protocol.UpdateAndGetGroupForbidden, protocol.SetMessageRequestMode,
 }
 

@@ -23,6 +23,7 @@ import (
 var repeatedRequests = []int32{
 	protocol.UpdateAndCreateTopic, protocol.UpdateAndCreateTopicList, protocol.DeleteTopicInBroker, protocol.SetMessageRequestMode,
 	protocol.UpdateAndCreateSubscriptionGroup, protocol.UpdateAndCreateSubscriptionGroupList, protocol.DeleteSubscriptionGroup,
+	protocol.DeleteTopicInBrokerList, protocol.DeleteSubscriptionGroupList,
 }
 
 // repeatOnJavaSlaves sends an admin request that this master has applied to its connected Java slaves. A failure is only

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command failoverbench compares controller mode and DLedger groups in rocketd and Apache RocketMQ 5.5.0: replicated
+// Command failoverbench compares controller mode and DLedger groups in rocketd and Apache RocketMQ 5.5.1: replicated
 // sends per second, and the time from kill -9 of the master to the first acknowledged send. One group runs at a time.
 // It updates docs/reference/component-benchmarks.md. `make bench-failover` builds and runs it.
 package main

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command habench compares master-slave replication in rocketd and Apache RocketMQ 5.5.0: synchronously replicated
+// Command habench compares master-slave replication in rocketd and Apache RocketMQ 5.5.1: synchronously replicated
 // sends, catch-up speed, replication lag and the master's CPU time. The two pairs take turns in each round. It updates
 // docs/benchmarks.md. `make bench-ha` builds and runs it.
 package main

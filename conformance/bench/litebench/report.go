@@ -58,7 +58,7 @@ func (b *benchmark) markdown() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s messages of 1 KiB per second; %s lite topics are created per minute, for %v before the measurement. "+
 		"The first and the last section are medians of %d rounds.\n\n", rounds.Count(*rate), rounds.Count(*topics), rounds.Seconds(*fill), *count)
-	text.WriteString(rounds.Header("", "rocketd", "Java 5.5.0", "Ratio", "rocketd's goal"))
+	text.WriteString(rounds.Header("", "rocketd", "Java 5.5.1", "Ratio", "rocketd's goal"))
 	for _, row := range rows {
 		cell := func(v float64) string {
 			if v == 0 {

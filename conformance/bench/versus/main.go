@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command versus compares rocketd with Apache RocketMQ 5.5.0 and, for sends and pulls, with the floor, using the loads
+// Command versus compares rocketd with Apache RocketMQ 5.5.1 and, for sends and pulls, with the floor, using the loads
 // of `mqtools bench`. Java is warmed up first. The servers take turns in each round, so that other work on the machine
 // affects all of them. It updates docs/benchmarks.md. `make bench-vs-java` builds and runs it.
 package main

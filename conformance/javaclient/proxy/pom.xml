@@ -5,13 +5,13 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>rocketd</groupId>
   <artifactId>proxy</artifactId>
-  <version>5.5.0</version>
+  <version>5.5.1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>org.apache.rocketmq</groupId>
       <artifactId>rocketmq-proxy</artifactId>
-      <version>5.5.0</version>
+      <version>5.5.1</version>
     </dependency>
   </dependencies>
   <build>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command record captures the traffic between Java 5.5.0 clients and servers in the binary (ROCKETMQ) header format. It
+// Command record captures the traffic between Java 5.5.1 clients and servers in the binary (ROCKETMQ) header format. It
 // starts the Java servers in that format, proxies the connections of the clients that COMMAND runs, and keeps up to two
 // frames for each direction, request code, kind and response code. It generated
 // protocol/testdata/golden/frames-rocketmq.jsonl:

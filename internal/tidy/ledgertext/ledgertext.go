@@ -13,7 +13,7 @@ import (
 
 const intro = `# Differences from Apache RocketMQ
 
-All known differences between rocketd and Apache RocketMQ 5.5.0. Statements without a subject describe rocketd. Most differences prevent message
+All known differences between rocketd and Apache RocketMQ 5.5.1. Statements without a subject describe rocketd. Most differences prevent message
 loss, a hang or a security hole. For an overview by feature, see [Compatibility](docs/compatibility.md). The IDs also appear in code comments, in the
 [conformance results](docs/testing/conformance.md) and in the output of ` + "`rocketd migrate check`" + `.
 
