@@ -58,6 +58,8 @@ type queueReader struct {
 	newestMs        map[string]int64  // the store time of each topic's last record from covered on
 	hasOffsets      map[string]bool   // by topic
 	unlisted        map[string]bool   // topics that have messages, but no configuration
+	usage           []fileUsage       // by commit log file
+	fileBytes       int64
 }
 
 func convertQueues(c *conversion) error {
@@ -126,11 +128,16 @@ func (r *queueReader) copyAll() (err error) {
 	if err := errors.Join(r.checkLogPaths(), r.readLogTail()); err != nil {
 		return err
 	}
+	if err := r.findLostDeletions(); err != nil {
+		return err
+	}
 	if r.out, err = newQueueWriter(r.conversion); err != nil {
 		return err
 	}
 	defer r.out.close()
-	if err := r.db.Scan(offsetFamily, nil, r.visitBound); err != nil {
+	r.fileBytes = r.logFileBytes()
+	r.usage = make([]fileUsage, (r.covered-r.log.Min())/r.fileBytes+1)
+	if err := r.eachQueue(r.copyQueue); err != nil {
 		return err
 	}
 	for q := range r.consumed {
@@ -144,6 +151,9 @@ func (r *queueReader) copyAll() (err error) {
 	}
 	if r.metadata != nil && len(r.metadata.topics.Removed) > 0 {
 		r.warn("dropping the consume queues of topics that Apache RocketMQ has deleted: %s", strings.Join(slices.Sorted(maps.Keys(r.metadata.topics.Removed)), ", "))
+	}
+	if err := r.findDeletedTopics(); err != nil {
+		return err
 	}
 	if r.Partial { // keeps the dry run from rebuilding the queues that were only counted
 		r.covered = r.logEnd
@@ -199,9 +209,6 @@ func (r *queueReader) readLogTail() error {
 		r.findConsumed()
 	}
 	r.covered = max(min(r.covered, r.logEnd), r.log.Min())
-	for q := range r.firstAfter {
-		r.checkDeleted(q, -1)
-	}
 	if records > 0 {
 		r.count(records, "messages to add to the consume queues from the commit log")
 		r.reserve(int64(records) * entryBytes)
@@ -252,34 +259,14 @@ func (r *queueReader) findConsumed() {
 	}
 }
 
-// checkDeleted reports whether a queue is left from a topic whose deletion the database has lost in a kill. It records
-// that deletion, so that the Broker also drops the queues that recovery rebuilds.
-func (r *queueReader) checkDeleted(q queueID, lastPhy int64) bool {
-	topic, lite := message.LiteParent(q.topic)
-	if !lite {
-		topic = q.topic
-	}
-	m := r.metadata
-	if m == nil || m.topics.Table[topic] != nil || isInternal(topic) || q.isLight() && !lite {
-		return false
-	}
-	// Java may have run as a slave that had yet to fetch the topic. A deletion removes the consumer offsets, and changes
-	// the table's version after the last message.
-	lastMs := r.newestMs[topic]
-	if v := new(message.View); lastMs == 0 && r.log.Record(lastPhy, v) == nil {
-		lastMs = v.StoreTimestampMs
-	}
-	_, removed := m.topics.Removed[topic]
-	if removed || r.crashed && r.FixedMaster && m.allTopics && !r.unlisted[topic] && !r.hasOffsets[topic] && lastMs < m.topics.Version.TimestampMs {
-		m.topics.Removed[topic] = r.logEnd
-		return true
-	}
-	r.unlisted[topic] = true
-	return false
+type queueVisitor func(q queueID, end, lastPhy int64) error
+
+func (r *queueReader) eachQueue(visit queueVisitor) error {
+	return r.db.Scan(offsetFamily, nil, func(key, value []byte) error { return r.visitBound(key, value, visit) })
 }
 
-// visitBound copies the queue of a max key. The min keys are only a cache.
-func (r *queueReader) visitBound(key, value []byte) error {
+// visitBound visits the queue of a max key. The min keys are only a cache.
+func (r *queueReader) visitBound(key, value []byte, visit queueVisitor) error {
 	k, v := fields{b: key}, fields{b: value}
 	length := k.number(4)
 	k.separator()
@@ -294,7 +281,7 @@ func (r *queueReader) visitBound(key, value []byte) error {
 	if cmp.Or(k.end(), v.end()) != nil || kind != "max\x01" || last < -1 || last >= maxQueueOffset {
 		return fmt.Errorf("%s: key %.300q: %w", r.path(r.dir), key, errLayout)
 	}
-	return r.copyQueue(q, last+1, lastPhy)
+	return visit(q, last+1, lastPhy)
 }
 
 // copyQueue copies a queue's unexpired entries below end. lastPhy is the commit log offset of the entry before end.
@@ -332,6 +319,9 @@ func (r *queueReader) copyQueue(q queueID, end, lastPhy int64) error {
 			return r.progress("consume queue entries", r.out.entries)
 		case next >= 0 && offset-next > maxGapEntries:
 			return damaged(fmt.Errorf("the entries from %d to %d are missing", next, offset-1))
+		}
+		if !q.isLight() {
+			r.noteEntry(e)
 		}
 		next = offset + 1
 		r.out.entries++
