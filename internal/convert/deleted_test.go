@@ -36,10 +36,13 @@ func TestDeletedTopicsStayDeletedAfterARepair(t *testing.T) {
 }
 
 func TestAnIncompleteTopicTableProvesNoDeletion(t *testing.T) {
-	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), true, func(all map[string]families) { clear(all[topicsDir][rocksdb.Default]) })
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), true, func(all map[string]families) {
+		delete(all[topicsDir][rocksdb.Default], "T")
+		delete(all[topicsDir][rocksdb.Default], "Recreated") // has no consumer offsets
+	})
 	report, err := Run(t.Context(), j.Options)
 	require.NoError(t, err)
-	require.Contains(t, strings.Join(report.Warnings, "\n"), "consume their messages: Expired, Recreated, T")
+	require.Contains(t, strings.Join(report.Warnings, "\n"), "consume their messages: Deleted, Recreated, T")
 	require.NotContains(t, tree(t, j.FS, "/store")[j.path(topicsFile)], "Recreated")
 }
 
