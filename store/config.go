@@ -294,7 +294,7 @@ func (c *Config) Validate() error {
 	case c.DLedger && (c.DLedgerSelfID == "" || strings.Contains(c.DLedgerSelfID, "/")):
 		return fmt.Errorf("dLegerSelfId=%s: a letter and a number are needed, such as n0", c.DLedgerSelfID)
 	case c.StoreType != "default" && !c.hasRocksDBStoreType():
-		return fmt.Errorf("storeType=%s is not supported: set storeType=default, with which the consume queues are rebuilt from the commit log", c.StoreType)
+		return fmt.Errorf("storeType=%s is not supported: set storeType=default or storeType=defaultRocksDB, whichever the store was written with", c.StoreType)
 	case c.CommitLogFileSize < minSegmentBytes || c.CommitLogFileSize > 1<<31-1:
 		return fmt.Errorf("mappedFileSizeCommitLog=%d is not between 1024 and 2147483647", c.CommitLogFileSize)
 	case c.ConsumeQueueFileSize < cqEntryBytes || c.ConsumeQueueFileSize > 1<<31-1:
