@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,7 +100,7 @@ func recoverFromMistakes(t *testing.T, o target.Options, stopped bool) []byte {
 	return out
 }
 
-var notSelected = regexp.MustCompile(`(\S+) holds a RocksDB database that the configuration does not select.* move (that directory|the files)`)
+var staleDatabases = regexp.MustCompile(`/store/(\S+) holds a RocksDB database that the configuration does not select|To continue with the file, move (.*) out of the store;`)
 
 // removeStaleDatabases puts the metadata and queue databases of javaHome into a store that has changed since, as Java
 // leaves them when their keys are turned off. It then does what each failed start says.
@@ -120,15 +121,23 @@ func removeStaleDatabases(t *testing.T, javaHome string, o target.Options, want 
 	err := startError(t, target.Binary, o)
 	require.Error(t, err)
 	for ; err != nil; err = startError(t, target.Binary, o) {
-		remedy := notSelected.FindStringSubmatch(err.Error())
+		remedy := staleDatabases.FindStringSubmatch(err.Error())
 		require.NotNil(t, remedy, err)
-		require.FileExists(t, filepath.Join(remedy[1], "CURRENT"))
-		stale := remedy[1:2]
-		if remedy[2] == "the files" {
-			stale = files(remedy[1])
+		dirs := remedy[1:2]
+		if remedy[1] == "" {
+			dirs = strings.Split(remedy[2], ", ")
 		}
-		for _, name := range stale {
-			require.NoError(t, os.RemoveAll(name))
+		for _, dir := range dirs {
+			dir = filepath.Join(o.Home, "store", strings.TrimPrefix(dir, "the files (not the subdirectories) in "))
+			require.FileExists(t, filepath.Join(dir, "CURRENT"))
+			stale := []string{dir}
+			if filepath.Base(dir) == "consumequeue" {
+				require.ErrorContains(t, err, "subdirectories")
+				stale = files(dir)
+			}
+			for _, name := range stale {
+				require.NoError(t, os.RemoveAll(name))
+			}
 		}
 	}
 	rocketd := startWithOptions(t, target.Binary, o)

@@ -149,8 +149,8 @@ func (s rocksDBSetup) moveInAndBack(t *testing.T, release, home string, served i
 	checked := recoverFromMistakes(t, o, stopped)
 	rocketd := startWithOptions(t, target.Binary, o)
 	note := ""
-	if !stopped && o.Broker["configManagerVersion"] == "v2" && slices.Contains(rocketd.inventory()["queues"], deletedQueue) {
-		require.Regexp(t, "unless you have deleted them.*Deleted", string(checked))
+	findsDeletions := o.Broker["storeType"] != "" && o.Broker["configManagerVersion"] == ""
+	if !stopped && !findsDeletions && slices.Contains(rocketd.inventory()["queues"], deletedQueue) {
 		rocketd.raw(protocol.DeleteTopicInBroker, "topic", "Deleted")
 		note = " (1)"
 	}
@@ -168,7 +168,7 @@ func (s rocksDBSetup) moveInAndBack(t *testing.T, release, home string, served i
 	} else {
 		rocketd.eventually("the offset to be saved", func() bool {
 			text, _ := os.ReadFile(filepath.Join(rocketd.StoreDir(), "config", "lmqConsumerOffset.json"))
-			return strings.Contains(string(text), "%LMQ%b@")
+			return regexp.MustCompile(`%LMQ%b@%LMQ%device"[\s:{"0]+3`).Match(text)
 		})
 		rocketd.kill()
 	}
@@ -262,7 +262,7 @@ func printRocksDBTable(rows *sync.Map) {
 The numbers count: %s.
 "light" are the messages of light queues and lite topics. Under "Java served", the last three are what it had delivered or still had to.
 "equal" compares every item with the previous server. Before the rollback, rocketd adds a user with an ACL, a message and an offset.
-(1) After a deleted topic was deleted again. Its queue had returned, with a warning, because v2 cannot tell it from an automatically created topic.
+(1) The kill brought back the queue of a deleted topic, but not the topic (docs/format/rocksdb.md). It was deleted again before the comparison.
 
 `, strings.Join(lines, ""), strings.Join(inventoryKinds, ", "))
 	for _, setup := range rocksDBSetups {

@@ -191,7 +191,7 @@ func tables(java, rocketd map[string]*dto.MetricFamily) string {
 		if java[name] == nil {
 			into = &own
 		}
-		if strings.HasPrefix(name, "rocket") {
+		if strings.HasPrefix(name, "rocket") && !strings.HasPrefix(name, "rocketd_lite_") { // those have their own table
 			_, _ = fmt.Fprintf(into, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), labels(f), f.GetHelp())
 		}
 	}
