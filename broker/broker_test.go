@@ -202,7 +202,7 @@ func TestAFailedStartReportsTheCause(t *testing.T) {
 		"enableDLegerCommitLog=true: dLegerPeers must list the members": func(c *Config) {
 			c.EnableDLegerCommitLog = true
 		},
-		"storeType=other is not supported: set storeType=default, with which the consume queues are rebuilt from the commit log": func(c *Config) {
+		"storeType=other is not supported: set storeType=default or storeType=defaultRocksDB, whichever the store was written with": func(c *Config) {
 			c.StoreType = "other"
 		},
 	} {

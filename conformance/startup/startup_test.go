@@ -144,7 +144,7 @@ func TestJavaOnlyFeaturesStopTheStart(t *testing.T) {
 		"let consumers finish with those topics and delete them with Java", "mqbroker")
 	require.NoError(t, os.RemoveAll(batches))
 	for key, want := range map[string]string{
-		"storeType=other": "storeType=other is not supported: set storeType=default, with which the consume queues are rebuilt from the commit log",
+		"storeType=other": "storeType=other is not supported: set storeType=default or storeType=defaultRocksDB, whichever the store was written with",
 		"enableDLegerCommitLog=true": "enableDLegerCommitLog=true: dLegerPeers must list the members of the group, " +
 			"as in n0-host0:40911;n1-host1:40911;n2-host2:40911",
 		"brokerRole=SLAVE":          "brokerId=0, brokerRole=SLAVE: Slave's brokerId must be > 0",

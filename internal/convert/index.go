@@ -30,7 +30,7 @@ func dropIndex(c *conversion) error {
 	}
 	c.RebuildsIndex = true
 	c.count(keys, "index keys (the index is rebuilt from the whole commit log)")
-	c.reserve(int64(keys)*entryBytes + int64(keys/int(c.Store.MaxIndexNum)+1)*int64(c.Store.MaxHashSlotNum)*4)
+	c.reserve(int64(keys)*entryBytes + int64(keys/c.Store.MaxIndexNum+1)*int64(c.Store.MaxHashSlotNum)*4)
 	c.retire("index/")
 	if c.recovery == nil {
 		c.recovery = &handover.Recovery{}

@@ -43,7 +43,7 @@ func forwardKeyOf(m *message.Message) forwardKey {
 func (c *Client) startForward(queue Queue, m *message.Message) <-chan error {
 	req, result := c.sendRequest(m), make(chan error, 1)
 	req.Body = append([]byte(nil), req.Body...) // the request can outlive the caller's buffer
-	run.Spawn("forward", func() { // it ends at the latest when the remoting client is closed
+	run.Spawn("forward", func() {               // it ends at the latest when the remoting client is closed
 		ctx, cancel := clockwork.WithTimeout(context.Background(), c.deps.Clock, responseTimeout)
 		defer cancel()
 		err := c.send(ctx, queue.Addr, req)
