@@ -297,7 +297,7 @@ func (r *queueReader) copyQueue(q queueID, end, lastPhy int64) error {
 	light := q.isLight() && r.Store.LightQueuesEnabled()
 	if light && (q.id != 0 || store.CheckLightQueueName(q.topic) != nil) || !light && (!message.SafeName(q.topic) || q.id < 0 || q.id > store.MaxQueueID) {
 		r.warn("queue %d of %q is not converted, because rocketd does not support its name or id", q.id, q.topic)
-		return nil
+		return nil //nolint:nilerr // reported as a warning
 	}
 	r.out.begin(q, light)
 	prefix, logMin, next := append(q.key(""), 1), r.log.Min(), int64(-1)
