@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/rocksdb"
+	"rocketd/internal/rocksdb/compression"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -76,6 +77,7 @@ func writeRocksDBQueues(in *installation, entries int) {
 
 	db, err := rocksdb.Create(vfs.OS, in.path("store/consumequeue"), "offset")
 	require.NoError(t, err)
+	db.Compress = compression.CompressLZ4
 	key := func(topic, rest string) []byte {
 		return append(be.AppendUint32(nil, uint32(len(topic))), "\x01"+topic+"\x01"+rest...)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"rocketd/conformance/target"
 	"rocketd/internal/rocksdb"
+	"rocketd/internal/rocksdb/compression"
 	"rocketd/vfs"
 )
 
@@ -48,6 +49,7 @@ func TestRocksDBReaderAgreesWithRocksDB(t *testing.T) {
 		}
 		db, err := rocksdb.Open(vfs.OS, name)
 		require.NoError(t, err)
+		db.Decompress = compression.Decompress
 		require.Equal(t, []string{rocksdb.Default, "offset"}, db.Families())
 		for _, family := range db.Families() {
 			for _, prefix := range []string{"", "7", "25", "3", "999", "48", "100", "a"} {

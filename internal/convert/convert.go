@@ -23,6 +23,7 @@ import (
 	"rocketd/internal/dirlock"
 	"rocketd/internal/handover"
 	"rocketd/internal/rocksdb"
+	"rocketd/internal/rocksdb/compression"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -213,7 +214,7 @@ func (c *conversion) open(dir string) (*rocksdb.DB, error) {
 	c.Log.Info().Str("dir", c.path(dir)).Msg("reading a RocksDB database of Apache RocketMQ")
 	db, err := rocksdb.Open(c.FS, c.path(dir))
 	if err == nil {
-		c.databases[dir] = db
+		c.databases[dir], db.Decompress = db, compression.Decompress
 	}
 	if err == nil && !c.crashed {
 		err = db.CheckClosed()

@@ -32,6 +32,8 @@ const openAttempts = 20
 type DB struct {
 	// OnKey, if set, is called before a scan visits a key. Its error ends the scan.
 	OnKey func() error
+	// Decompress must be set before the first scan of a database with compressed tables.
+	Decompress func(kind byte, block []byte) ([]byte, error)
 
 	manifest *file
 	families map[string]*family
@@ -43,6 +45,7 @@ type DB struct {
 // file is an open file with the size that it had in the snapshot.
 type file struct {
 	vfs.File
+	db   *DB
 	name string
 	size int64
 	torn bool // readLog has ignored an incomplete end
@@ -167,7 +170,7 @@ func (db *DB) CheckClosed() error {
 var errMissing = errors.New("the file is missing")
 
 func (db *DB) openFile(fsys vfs.FS, name string) (f *file, err error) {
-	f = &file{name: name}
+	f = &file{db: db, name: name}
 	if f.File, err = fsys.Open(name, vfs.ReadOnly); errors.Is(err, fs.ErrNotExist) {
 		return nil, f.wrap(errMissing)
 	} else if err != nil {

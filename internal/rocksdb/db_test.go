@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/rocksdb/compression"
 	"rocketd/vfs"
 )
 
@@ -50,6 +51,7 @@ func dump(fsys vfs.FS) (text string, err error) {
 		return "", err
 	}
 	defer db.Close()
+	db.Decompress = compression.Decompress
 	err = db.Scan(Default, nil, func(key, value []byte) error {
 		text += fmt.Sprintf("%s=%s ", key, value)
 		return nil
@@ -100,9 +102,9 @@ func TestUnknownFormatsAreNamed(t *testing.T) {
 	require.ErrorContains(t, err, sampleTable+": unsupported format version 6")
 	_, err = dumpWith(t, sampleWAL, appendRecord(nil, append(bytes.Clone(sampleBatch), 2)))
 	require.ErrorContains(t, err, "unsupported operation 2")
-	_, err = decompress(6, []byte{1, 0})
+	_, err = compression.Decompress(6, []byte{1, 0})
 	require.ErrorContains(t, err, "unsupported compression type 6")
-	_, err = decompress(compressionZstd, appendVarints(nil, 100<<20))
+	_, err = compression.Decompress(compression.Zstd, appendVarints(nil, 100<<20))
 	require.ErrorContains(t, err, "invalid uncompressed size")
 }
 
@@ -187,10 +189,11 @@ func FuzzRead(f *testing.F) {
 	w.add(le.AppendUint64([]byte("a"), kindRangeDelete), []byte("z"))
 	w.add(le.AppendUint64([]byte("ab"), kindPut), make([]byte, 100))
 	block := w.finish()
-	f.Add(byte(compressionNone), block)
-	f.Add(byte(compressionSnappy), snappy.Encode(nil, block))
-	f.Add(byte(compressionZstd), zstd.EncodeTo(appendVarints(nil, uint64(len(block))), block))
-	f.Add(byte(compressionLZ4), sampleFile(f, sampleTable)[:64])
+	f.Add(byte(compression.None), block)
+	f.Add(byte(compression.Snappy), snappy.Encode(nil, block))
+	f.Add(byte(compression.Zstd), zstd.EncodeTo(appendVarints(nil, uint64(len(block))), block))
+	kind, compressed := compression.CompressLZ4(bytes.Repeat(block, 10))
+	f.Add(kind, compressed)
 	f.Add(byte(1), sampleBatch)
 	f.Add(byte(2), []byte("\x03\x09\x67\x01\x02\x10\x0812345678\x0812345678\x00\x00\x01"))
 	original := sample(f)
@@ -204,7 +207,7 @@ func FuzzRead(f *testing.F) {
 		}
 		block, h := append(bytes.Clone(data), kind), handle{0, uint64(len(data))}
 		require.NoError(t, vfs.WriteFile(fsys, name, le.AppendUint32(block, checksum(block))))
-		opened, err := new(DB).openFile(fsys, name)
+		opened, err := (&DB{Decompress: compression.Decompress}).openFile(fsys, name)
 		require.NoError(t, err)
 		fuzzed := &table{file: opened, index: h, to: []byte{0xff}}
 		deletions, _ := fuzzed.readRangeDeletions(h)

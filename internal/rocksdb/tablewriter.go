@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// tablewriter.go: writes an SST file, with the block size and compression of Apache RocketMQ's consume queues.
+// tablewriter.go: writes an SST file, with the block size of Apache RocketMQ's consume queues.
 
 package rocksdb
 
 import (
 	"bytes"
 	"cmp"
-
-	"github.com/pierrec/lz4"
 
 	"rocketd/vfs"
 )
@@ -54,7 +52,7 @@ type tableWriter struct {
 	keyBytes, valueBytes int    // RocksDB divides by their sum
 	first, last          []byte // internal keys
 	data, index          blockWriter
-	compressed           [dataBlockBytes]byte
+	compress             func([]byte) (byte, []byte)
 	err                  error // the first error
 }
 
@@ -74,10 +72,9 @@ func (t *tableWriter) add(key, value []byte) error {
 }
 
 func (t *tableWriter) flushData() {
-	block, compression := t.data.finish(), byte(compressionNone)
-	header := len(appendVarints(t.compressed[:0], uint64(len(block))))
-	if n, err := lz4.CompressBlock(block, t.compressed[header:], nil); err == nil && n > 0 && header+n < len(block) {
-		block, compression = t.compressed[:header+n], compressionLZ4
+	block, compression := t.data.finish(), byte(uncompressed)
+	if t.compress != nil {
+		compression, block = t.compress(block)
 	}
 	t.index.restart()
 	t.index.entries = append(appendString(append(t.index.entries, 0), t.lastUserKey()), t.writeBlock(block, compression)...)
@@ -108,10 +105,10 @@ func (t *tableWriter) close() error {
 	properties.add([]byte("rocksdb.num.entries"), appendVarints(nil, t.count))
 	properties.add([]byte("rocksdb.raw.key.size"), appendVarints(nil, uint64(t.keyBytes)))
 	properties.add([]byte("rocksdb.raw.value.size"), appendVarints(nil, uint64(t.valueBytes)))
-	index := t.writeBlock(t.index.finish(), compressionNone)
-	metaindex.add([]byte(blockProperties), t.writeBlock(properties.finish(), compressionNone))
+	index := t.writeBlock(t.index.finish(), uncompressed)
+	metaindex.add([]byte(blockProperties), t.writeBlock(properties.finish(), uncompressed))
 	footer := [footerVersionAt]byte{checksumCRC32C}
-	copy(footer[1:], append(t.writeBlock(metaindex.finish(), compressionNone), index...))
+	copy(footer[1:], append(t.writeBlock(metaindex.finish(), uncompressed), index...))
 	t.write(le.AppendUint64(le.AppendUint32(footer[:], formatVersion), tableMagic))
 	return cmp.Or(t.err, t.out.Sync(), t.out.Close())
 }

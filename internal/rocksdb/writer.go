@@ -24,6 +24,9 @@ const (
 
 // Writer creates a database, which exists only after Close has succeeded.
 type Writer struct {
+	// Compress, if set before the first Put, compresses the data blocks.
+	Compress func(block []byte) (kind byte, out []byte)
+
 	fs       vfs.FS
 	dir      string
 	families []*familyWriter // by id
@@ -90,7 +93,7 @@ func (w *Writer) put(family string, key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		f.table = &tableWriter{out: out, number: w.nextFile}
+		f.table = &tableWriter{out: out, number: w.nextFile, compress: w.Compress}
 		w.nextFile++
 	}
 	return f.table.add(key, value)
