@@ -206,8 +206,10 @@ func (c *migrationCheck) convert(d *dryRun) (broker.Config, error) {
 	cfg, o := c.cfg, convertOptions(c.cfg, c.file, zerolog.Nop())
 	o.FS, o.DryRunBytes = d.fs, maxDryRunQueueBytes
 	report, err := convert.Run(context.Background(), o)
-	if report.Archive != "" && len(c.hidden) == 0 {
+	if report.Archive != "" && (len(c.hidden) == 0 || c.converted == nil) {
 		c.converted = append(report.Counts, fmt.Sprintf("disk space: %d MiB", report.Bytes>>20+1))
+	}
+	if len(c.hidden) == 0 { // a hidden file causes warnings of its own
 		addNew(&c.warnings, report.Warnings...)
 	}
 	if c.queuesOmitted = report.Partial; report.Partial {

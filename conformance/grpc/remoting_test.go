@@ -57,7 +57,7 @@ var relayRows = []relayRow{
 	{code: protocol.SendMessage, fields: onQueue + "producerGroup=p defaultTopic=TBW102 defaultTopicQueueNums=4 sysFlag=0 bornTimestamp=1 flag=0", body: "m", contains: "{queueOffset 1}"},
 	{code: protocol.SendBatchMessage, fields: sendV2 + "n=broker-a m=true", body: "\x00\x00\x00\x17" + strings.Repeat("\x00", 15) + "\x01m\x00\x00", contains: "{queueOffset 2}"},
 	{code: protocol.SendMessageV2, fields: sendV2 + "n=broker-a i=DELAY\x011\x02", body: "m", want: protocol.MessageIllegal},
-	{code: protocol.SendMessageV2, fields: sendV2 + "n=missing", body: "m", want: protocol.SystemError, java: new(noResponse)},
+	{code: protocol.SendMessageV2, fields: sendV2 + "n=missing", body: "m", want: protocol.SystemError, java: new(protocol.TopicNotExist)},
 	{code: protocol.GetMaxOffset, fields: onQueue, contains: "{offset 3}"},
 	{code: protocol.GetMinOffset, fields: onQueue, contains: "{offset 0}"},
 	{code: protocol.SearchOffsetByTimestamp, fields: onQueue + "timestamp=1", contains: "{offset 0}"},

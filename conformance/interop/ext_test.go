@@ -126,6 +126,7 @@ func TestFilterBitmapsMatchJava(t *testing.T) {
 	entries, shown := map[target.Kind][]string{}, map[string][]string{}
 	for kind, home := range homes {
 		n := startWith(t, kind, home, extKeys())
+		n.topic("Plain", 4, "") // LEDGER.md, filter-before-topic
 		n.subscribe()
 		n.sendFiltered()
 		require.Equal(t, []int{15, 16}, []int{n.pulled("over"), n.pulled("named")}, kind)

@@ -153,7 +153,6 @@ func (n *node) requireReplicated(keys map[string]string) {
 	defer server.Kill()
 	slave := node{Cluster: &target.Cluster{Names: n.Names, Broker: server}, t: n.t, client: n.client}
 	want := n.inventory()
-	want.add("queues", deletedQueue) // Java does not record a deletion in the commit log, from which a slave builds its queues
 	var got inventory
 	defer func() { got.compare(n.t, "the slave", want) }()
 	n.eventually("the slave", func() bool {
