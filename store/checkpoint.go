@@ -144,6 +144,13 @@ func (c *checkpoint) restore(fsys vfs.FS, was javaCheckpoint) error {
 	return c.write(fsys, was)
 }
 
+// flush makes the loaded contents of the file durable.
+func (c *checkpoint) flush(fsys vfs.FS) error {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	return c.write(fsys, c.saved)
+}
+
 func (c *checkpoint) decode(b []byte) {
 	for i, p := range []*int64{&c.physic, &c.logics, &c.index, &c.masterFlushed, &c.confirm, &c.queuedPhy} {
 		*p = int64(binary.BigEndian.Uint64(b[8*i:]))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"hash/crc32"
+	"math/rand"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -131,5 +132,35 @@ func TestLossIsReportedUntilTheStoreHasRun(t *testing.T) {
 		require.True(t, s.Continued())
 		require.False(t, s.Crashed())
 		require.NoError(t, s.Close())
+	}
+}
+
+// A replica that takes its store for Java's leaves the SyncStateSet, possibly as its only member.
+func TestAPowerLossAfterAKillDuringACheckpointIsNotTakenForJava(t *testing.T) {
+	disk, cfg := vfs.NewMem(), smallConfig("/store")
+	s := newStore(t, disk, cfg)
+	require.NoError(t, s.saveCheckpoint())
+	older := readFile(t, disk, "/store/checkpoint")
+	mustPut(t, s, newMessage("T", 0, "m"))
+	s.checkpoint.setPhysic(1, 1)
+	require.NoError(t, s.saveCheckpoint())
+	s.release()
+	newer := readFile(t, disk, "/store/checkpoint")
+	require.NotEqual(t, older, newer)
+	f, err := disk.Open("/store/checkpoint", vfs.ReadWrite)
+	require.NoError(t, err)
+	for _, contents := range [][]byte{older, newer} { // the kill comes before the last fsync
+		require.NoError(t, f.Sync())
+		_, err = f.WriteAt(contents, 0)
+		require.NoError(t, err)
+	}
+	require.NoError(t, f.Close())
+
+	s = newStore(t, disk, cfg)
+	defer s.release()
+	for seed := range int64(10) {
+		rebooted := newStoreAfter(t, disk.CrashClone(rand.New(rand.NewSource(seed))), cfg, "reboot")
+		rebooted.release()
+		require.False(t, rebooted.UsedByJava(), "seed %d", seed)
 	}
 }

@@ -75,6 +75,13 @@ func (r *recovery) begin(abort string) error {
 	case r.markerValid:
 		s.log.setFlushed(r.oldMarker.flushed)
 	}
+	// A killed process may have left the checkpoint unflushed. Once the marker has forgotten the older one, a power loss
+	// would make the store look as if Java had used it.
+	if r.markerValid && r.shutdown != shutdownClean && !s.checkpoint.damaged && r.savedCheckpoint != r.oldMarker.checkpoints[0] {
+		if err := s.checkpoint.flush(s.disk); err != nil {
+			return err
+		}
+	}
 	err := s.marker.update(func(m *markerState) {
 		m.checkpoints, m.flushed = [2]javaCheckpoint{r.savedCheckpoint, r.savedCheckpoint}, s.log.flushedRecordEnd.Load()
 		m.unreported.endLost = r.endLost()
