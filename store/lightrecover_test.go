@@ -4,7 +4,9 @@ package store
 
 import (
 	"fmt"
+	"math/rand"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/jonboulle/clockwork"
@@ -208,4 +210,27 @@ func TestASlaveBuildsAndDeletesLightQueues(t *testing.T) {
 	replicate()
 	require.Len(t, readLight(t, slave, "%LMQ%kept"), 91)
 	require.NoError(t, master.Close())
+}
+
+func TestLightQueueEntriesAreWrittenAgainAfterAFailedFsync(t *testing.T) {
+	disk, cfg := vfs.NewMem(), lightConfig("/store")
+	s := newStore(t, disk, cfg)
+	mustPut(t, s, lightMessage("T", "%LMQ%a", "one"))
+	require.NoError(t, s.Close())
+	s = newStore(t, disk, cfg)
+	mustPut(t, s, lightMessage("T", "%LMQ%a", "two"))
+	disk.SetFault(func(op vfs.Op) error {
+		if op.Kind == "sync" && strings.Contains(op.Name, "%LMQ%a") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	require.Error(t, s.Close())
+	disk.SetFault(nil)
+	require.NoError(t, newStore(t, disk, cfg).Close())
+	for seed := range int64(10) {
+		damaged, err := Check(disk.CrashClone(rand.New(rand.NewSource(seed))), cfg, func(f Finding) { t.Log(f) })
+		require.NoError(t, err)
+		require.Zero(t, damaged)
+	}
 }

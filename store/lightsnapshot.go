@@ -156,6 +156,9 @@ func (l *lightQueues) restore(r *lightSnapshot) (listed []listedQueue, err error
 		q.lastMs.Store(lastMs)
 		if files > 0 {
 			q.files.size = r.fileSize
+			if t := l.s.queues; t.needsRenew { // the other queues get new files
+				q.files.beforeRenew = t.beforeRenew
+			}
 			q.files.adopt(base, int(files), true)
 			l.claimDir(q)
 			listed = append(listed, listedQueue{topic: q.topic, files: int32(files), base: base})

@@ -137,12 +137,12 @@ func TestLossIsReportedUntilTheStoreHasRun(t *testing.T) {
 
 // A replica that takes its store for Java's leaves the SyncStateSet, possibly as its only member.
 func TestAPowerLossAfterAKillDuringACheckpointIsNotTakenForJava(t *testing.T) {
-	disk, cfg := vfs.NewMem(), smallConfig("/store")
+	disk, cfg, _ := filled(t, 100)
 	s := newStore(t, disk, cfg)
 	require.NoError(t, s.saveCheckpoint())
 	older := readFile(t, disk, "/store/checkpoint")
 	mustPut(t, s, newMessage("T", 0, "m"))
-	s.checkpoint.setPhysic(1, 1)
+	s.checkpoint.setPhysic(s.checkpoint.physicMs()+1, 1)
 	require.NoError(t, s.saveCheckpoint())
 	s.release()
 	newer := readFile(t, disk, "/store/checkpoint")

@@ -132,10 +132,9 @@ func syncFiles(fsys vfs.FS, jobs []syncJob) error {
 }
 
 // beforeRenew is called before unflushed data of a consume queue file is written again, which starts with an fsync.
-// After a kill there may be very many such files, so one syncfs makes their fsyncs cheap. The caller holds the dispatch
-// lock.
+// After a kill there may be very many such files, so one syncfs makes their fsyncs cheap.
 func (t *queueTable) beforeRenew() error {
-	if t.renewed++; t.renewed != t.syncfsThreshold {
+	if t.renewed.Add(1) != int64(t.syncfsThreshold) {
 		return nil
 	}
 	return t.syncVolumes()

@@ -34,8 +34,8 @@ type queueTable struct {
 	volumes         []vfs.Volume // the file systems to flush with syncfs; if empty, files are fsynced one by one
 	syncfsThreshold int          // number of dirty files from which syncfs is used
 
-	needsRenew bool // the previous process's unflushed data may be only in the page cache and must be written again
-	renewed    int  // under the dispatch lock: number of files whose unflushed data was written again
+	needsRenew bool         // the previous process's unflushed data may be only in the page cache and must be written again
+	renewed    atomic.Int64 // number of files whose unflushed data was written again
 
 	extDir      string
 	extFileSize int64
