@@ -177,3 +177,16 @@ func lastLine(logs *logBuffer, with string) (last string) {
 	}
 	return last
 }
+
+func TestADeletionReachesQueuesThatOnlyTheSlavesHave(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		master := g.members[0]
+		require.NoError(t, g.send(master, "<m>"))
+		require.NoError(t, master.current.Load().store.DeleteTopic("T")) // as after a deletion that a failover has undone
+		g.mustAdmin(master, protocol.DeleteTopicInBroker, "topic=T", "")
+		for _, slave := range g.members[1:] {
+			require.False(t, slave.current.Load().store.HasQueues("T"))
+		}
+	})
+}

@@ -24,8 +24,9 @@ func (b *Broker) removeQueues(topic string) error {
 	}
 	b.positions.TopicDeleted(topic, b.store.Queues(topic))
 	b.replication.Features().Forget(func(_, name string) bool { return name == topic })
-	// A topic without queues needs a tombstone too if it may have delayed or scheduled messages.
-	if marks := b.store.Marks(); !b.store.HasQueues(topic) && b.hasWaitingBefore(marks.Appended) {
+	// A topic without queues needs a tombstone too if it may have delayed or scheduled messages, or if the slaves
+	// may have its queues, because a failover has undone an earlier deletion on this Broker.
+	if marks := b.store.Marks(); !b.store.HasQueues(topic) && (b.replication.ConfirmsWrites() && marks.Appended > 0 || b.hasWaitingBefore(marks.Appended)) {
 		if err := b.topics.Remove(topic, marks.Min, marks.Appended); err != nil {
 			return err
 		}
