@@ -73,7 +73,11 @@ func TestMigration(t *testing.T) {
 	w.machines[master].java = true
 	w.configure(master, map[string]string{"brokerRole": "ASYNC_MASTER"})
 	w.machines[master].start()
-	require.NoError(t, w.cluster(master).WaitRegistered())
+	for _, name := range []string{first, second} { // Java's first registration omits a NameServer that it has not probed yet
+		cluster := w.cluster(master)
+		cluster.Names.Addr = w.Addr(name) + ":9876"
+		require.NoError(t, cluster.WaitRegistered())
+	}
 	require.NoError(t, w.cluster(master).CreateTopic(topic, 4))
 	c := w.clients()
 	load := target.StartLoad(2, func(body []byte) error { return c.send(topic, string(body)) })

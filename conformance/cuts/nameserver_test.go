@@ -37,6 +37,7 @@ func (w *testbed) clients() *clientPair {
 	c.Producer, err = rocketmq.NewProducer(producer.WithNameServer(names), producer.WithGroupName("names_producer"), producer.WithInstanceName("p"))
 	require.NoError(w.t, err)
 	require.NoError(w.t, c.Producer.Start())
+	w.t.Cleanup(func() { _ = c.Producer.Shutdown() })
 	c.PushConsumer, err = rocketmq.NewPushConsumer(consumer.WithNameServer(names), consumer.WithGroupName("names_consumer"),
 		consumer.WithInstance("c"), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	require.NoError(w.t, err)
@@ -49,10 +50,7 @@ func (w *testbed) clients() *clientPair {
 		return consumer.ConsumeSuccess, nil
 	}))
 	require.NoError(w.t, c.PushConsumer.Start())
-	w.t.Cleanup(func() {
-		_ = c.PushConsumer.Shutdown()
-		_ = c.Producer.Shutdown()
-	})
+	w.t.Cleanup(func() { _ = c.PushConsumer.Shutdown() })
 	return c
 }
 
