@@ -103,9 +103,9 @@ func newConversion(ctx context.Context, o Options) *conversion {
 func (c *conversion) needed() bool {
 	return c.exists(handover.StagingDir) || len(c.resetFiles()) > 0 ||
 		slices.ContainsFunc(slices.Concat(metadataDirs, queueDirs), c.isDatabase) ||
-		slices.ContainsFunc([]string{usersDir, aclsDir, "rocksdbstore", "kvStore"}, c.hasData) ||
-		c.exists("rocksdbstore/CURRENT") && c.exists(halfQueueDir) ||
-		c.exists("rocksdbstore/CURRENT") && slices.ContainsFunc([]string{"timerRocksDBEnable", "transRocksDBEnable", "indexRocksDBEnable"}, c.on)
+		slices.ContainsFunc([]string{usersDir, aclsDir, messagesDir, popsDir}, c.hasData) ||
+		c.exists(messagesDir+"/CURRENT") &&
+			(c.exists(halfQueueDir) || slices.ContainsFunc([]string{"timerRocksDBEnable", "transRocksDBEnable", "indexRocksDBEnable"}, c.on))
 }
 
 // run locks the store and applies the steps atomically.

@@ -17,8 +17,8 @@ func dropIndex(c *conversion) error {
 		return nil
 	}
 	keys := 0
-	if c.hasData("rocksdbstore") {
-		if err := c.scan("rocksdbstore", rocksdb.Default, func(_, _ []byte) error {
+	if c.hasData(messagesDir) {
+		if err := c.scan(messagesDir, rocksdb.Default, func(_, _ []byte) error {
 			keys++
 			return c.progress("index keys", keys)
 		}); err != nil {

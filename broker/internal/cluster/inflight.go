@@ -35,8 +35,7 @@ type forwardKey struct {
 }
 
 func forwardKeyOf(m *message.Message) forwardKey {
-	uniqueKey, _ := m.Property(message.PropUniqKey)
-	return forwardKey{m.Topic, uniqueKey, m.BornTimestampMs, m.ReconsumeTimes, crc32.ChecksumIEEE(m.Body)}
+	return forwardKey{m.Topic, m.UniqKey(), m.BornTimestampMs, m.ReconsumeTimes, crc32.ChecksumIEEE(m.Body)}
 }
 
 // startForward sends m in the background, and returns the channel of the result.

@@ -8,7 +8,6 @@ package replication
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
 
 	"rocketd/broker/durable"
@@ -79,9 +78,7 @@ func (r staticRole) hasStaleMetadata(slave *ha.Replica) bool {
 		if slices.ContainsFunc(r.ha.Slaves(), func(s ha.Replica) bool { return s.Addr == report.haAddr }) {
 			return slave.Addr == report.haAddr
 		}
-		slaveHost, _, _ := net.SplitHostPort(slave.Addr)
-		reportHost, _, _ := net.SplitHostPort(report.from)
-		return slaveHost == reportHost
+		return hostOf(slave.Addr) == hostOf(report.from)
 	})
 }
 
