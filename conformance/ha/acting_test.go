@@ -5,6 +5,7 @@ package ha
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -181,7 +182,10 @@ func testActing(t *testing.T, master, slave target.Kind) {
 	var err error
 	lock.Body, err = fastjson.Marshal(protocol.LockBatch{ConsumerGroup: "conformance_reader", ClientID: "me", MQSet: queues})
 	require.NoError(t, err)
-	require.Contains(t, string(c.must(c.acting, lock).Body), actingTopic)
+	testkit.Eventually(t, func() bool { // the NameServer may notice the master's exit before the slave does
+		resp, err := c.acting.Request(lock)
+		return err == nil && resp.Code == protocol.Success && strings.Contains(string(resp.Body), actingTopic)
+	}, "the slave grants the queue lock")
 	c.commit(c.acting, 2)
 	testkit.Eventually(t, func() bool { return c.count(message.HalfTopic, c.other)["half"] == 1 }, "the half message is forwarded to another master")
 	testkit.Eventually(t, func() bool {
