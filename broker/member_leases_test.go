@@ -54,6 +54,26 @@ func TestConsumersKeepWhatTheyHoldWhenTheMasterIsKilled(t *testing.T) {
 	}
 }
 
+func TestALiteDeliveryJustBeforeAShutdownKeepsItsInvisibleTime(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newLiteModel(t, 1, 1)
+		const long = "maxMsgNum=1 invisibleTime=300000 "
+		x, y := m.consumer("S", "x"), m.consumer("S", "y")
+		m.send("a", "first", "second")
+		x.change(protocol.LitePartialAdd, "a")
+		held := x.pop(long)
+		m.master.stop()
+		m.start(m.master)
+		m.awaitMaster()
+		time.Sleep(time.Minute)
+
+		y.change(protocol.LitePartialAdd, "a")
+		require.Empty(t, y.pop(long))
+		x.ack(held...)
+		require.Equal(t, "second", y.pop(long)[0].body)
+	})
+}
+
 func TestASlaveGrantsNoQueueLocks(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -77,6 +78,7 @@ type Service struct {
 
 	expired, expiredUnread metrics.Tally
 	lags                   lagIndex
+	stopped                atomic.Bool // Run has returned, so the Broker serves no more acks
 
 	// mu is held across lookups of offsets and queue ranges, never across a read or write of the commit log.
 	mu            sync.Mutex
@@ -235,6 +237,7 @@ func (s *Service) Run(ctx context.Context) error {
 		}
 		timer.Stop()
 	}
+	s.stopped.Store(true)
 	return nil
 }
 

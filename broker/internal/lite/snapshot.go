@@ -41,7 +41,7 @@ func (s *Service) Snapshot() ([]byte, error) {
 		}
 		saved := savedDelivery{Group: t.group.name, Queue: t.queue, PopMs: d.popMs}
 		for _, m := range d.messages {
-			if !d.restored {
+			if !d.restored && !s.stopped.Load() { // the snapshot of a shutdown is the last one
 				m.visibleMs = hold.UntilMs(nowMs, d.popMs, m.visibleMs)
 			}
 			if !m.acked || saved.Messages != nil {
