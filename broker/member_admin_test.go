@@ -190,3 +190,25 @@ func TestADeletionReachesQueuesThatOnlyTheSlavesHave(t *testing.T) {
 		}
 	})
 }
+
+func TestAFormerMasterRestoresATopicWhoseDeletionWasUndone(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		first := g.members[0]
+		require.NoError(t, g.send(first, "<before>"))
+		g.mustAdmin(first, protocol.UpdateAndCreateTopic, topicFields("T", 6), "")
+		g.partition(first)
+		_, err := g.admin(first, protocol.DeleteTopicInBroker, "topic=T", "")
+		require.ErrorContains(t, err, "replication timed out")
+		second := g.master("<after>")
+		g.partition(nil)
+		testkit.Eventually(t, func() bool {
+			_, err := g.admin(second, protocol.ControllerElectMaster, "brokerName=broker-a brokerId=1 clusterName=DefaultCluster designateElect=true", "")
+			return err == nil
+		}, "the former master is elected again")
+		require.Same(t, first, g.master("<last>"))
+		pulled := g.mustAdmin(first, protocol.PullMessage,
+			"consumerGroup=G topic=T queueId=0 queueOffset=0 maxMsgNums=32 sysFlag=4 subscription=* commitOffset=0 suspendTimeoutMillis=0 subVersion=0", "")
+		require.Regexp(t, "(?s)<before>.*<after>.*<last>", pulled)
+	})
+}

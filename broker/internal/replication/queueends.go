@@ -43,11 +43,8 @@ func (s *slave) syncQueueEnds(ctx context.Context) error {
 	if err := s.checkPeerName(ctx, s.masterAddr()); err != nil {
 		return err
 	}
-	req := request(protocol.ExchangeBrokerHAInfo)
-	req.SetField(queueEndsFromField, strconv.FormatInt(marks.Min, 10))
-	req.SetField(queueEndsToField, strconv.FormatInt(marks.Flushed, 10))
 	var ends map[string]map[int32]int64
-	body, err := s.callChunked(ctx, s.masterAddr(), req)
+	body, err := s.fetchQueueEnds(ctx, marks.Min, marks.Flushed)
 	switch {
 	case len(body) > 0:
 		err = fastjson.Unmarshal(body, &ends)
@@ -59,6 +56,14 @@ func (s *slave) syncQueueEnds(ctx context.Context) error {
 	}
 	s.hasQueueEnds = err == nil
 	return err
+}
+
+// fetchQueueEnds returns the master's store.QueueEnds as JSON. Java and earlier releases return no body.
+func (s *slave) fetchQueueEnds(ctx context.Context, from, to int64) ([]byte, error) {
+	req := request(protocol.ExchangeBrokerHAInfo)
+	req.SetField(queueEndsFromField, strconv.FormatInt(from, 10))
+	req.SetField(queueEndsToField, strconv.FormatInt(to, 10))
+	return s.callChunked(ctx, s.masterAddr(), req)
 }
 
 // isUnsupported reports whether the master has rejected a request that it would reject again.

@@ -73,6 +73,14 @@ func (s *slave) open() {
 	if s.epoch != nil {
 		s.epoch.mode.follow(s, &d)
 	}
+	connect := d.Begin
+	d.Begin = func(ctx context.Context) (int64, error) {
+		start, err := connect(ctx)
+		if err == nil {
+			err = s.restoreUndeletedTopics(ctx)
+		}
+		return start, err
+	}
 	s.client = ha.NewSlave(d)
 }
 

@@ -5,13 +5,10 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"strconv"
 	"time"
 
 	"rocketd/broker/meta"
@@ -20,9 +17,7 @@ import (
 	"rocketd/internal/sim/check"
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
-	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // The kinds of violations.
@@ -33,6 +28,7 @@ const (
 	twoMasters   check.Kind = "two-masters"
 	notRejoined  check.Kind = "not-rejoined"
 	logsDiffer   check.Kind = "commit-logs-differ"
+	queuesDiffer check.Kind = "consume-queues-differ"
 	storeDamaged check.Kind = "store-damaged"
 	setup        check.Kind = "setup"
 	stuck        check.Kind = "stuck"
@@ -175,6 +171,8 @@ func (c *cluster) checkStores() {
 		}
 		if err := c.compareCommitLogs(replicas, g.replicated); err != nil {
 			c.violate(logsDiffer, "%v", err)
+		} else if err := c.compareQueues(replicas, g.replicated); err != nil {
+			c.violate(queuesDiffer, "%v", err)
 		}
 	}
 }
@@ -194,47 +192,4 @@ func (c *cluster) checkOffline(h *host) error {
 		}
 	}, meta.CheckTables)
 	return errors.Join(damage, err)
-}
-
-func (c *cluster) commitLogDir(h *host) string {
-	if c.plan.Mode == history.DLedger {
-		return path.Join(storeDir, "dledger-"+dledgerID(h), "data")
-	}
-	return path.Join(storeDir, "commitlog")
-}
-
-// compareCommitLogs compares the bytes before end in each file that several replicas have.
-func (c *cluster) compareCommitLogs(replicas []*host, end int64) error {
-	seen := map[string][]byte{}
-	for _, h := range replicas {
-		files, err := h.disk.files.List(c.commitLogDir(h))
-		if err != nil {
-			return fmt.Errorf("%s: %w", h.name, err)
-		}
-		for _, file := range files {
-			base, err := strconv.ParseInt(file.Name, 10, 64)
-			if err != nil || base >= end {
-				continue
-			}
-			data, err := vfs.ReadFile(h.disk.files, path.Join(c.commitLogDir(h), file.Name))
-			if err != nil {
-				return fmt.Errorf("%s: %w", h.name, err)
-			}
-			data = data[:min(int64(len(data)), end-base)]
-			if other, ok := seen[file.Name]; !ok {
-				seen[file.Name] = data
-				c.result.Paths[pathTimerRoll] += bytes.Count(data, []byte(message.PropTimerRollTimes))
-			} else if !bytes.Equal(data, other) {
-				return fmt.Errorf("the commit log of %s differs from another replica's at offset %d", h.name, base+commonPrefix(data, other))
-			}
-		}
-	}
-	return nil
-}
-
-func commonPrefix(a, b []byte) (n int64) {
-	for n < int64(min(len(a), len(b))) && a[n] == b[n] {
-		n++
-	}
-	return n
 }

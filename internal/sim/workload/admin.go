@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
@@ -54,10 +55,22 @@ func admin(l *load) {
 			c.do(e.op(history.Set, value), c.master(e.broker), e.write(e.key, old, value))
 		}
 	})
+	l.rounds(deleteOnce)
 	l.readBack = func(c *client) {
 		for _, e := range entries {
 			e.get(c)
 		}
+	}
+}
+
+// deleteOnce deletes a new topic with a message, and does not repeat a deletion that fails. Whether or not a failover undoes
+// it, all replicas must end with the same queues.
+func deleteOnce(c *client) {
+	q := history.Queue{Broker: pick(c.random, c.env.Brokers...), Topic: fmt.Sprint("admin-once", c.serial.Add(1))}
+	if c.call(c.master(q.Broker), topicRequest(q.Topic, 1, "")).ok() {
+		c.call(c.master(q.Broker), c.sendRequest(c.newMessageFor(q)))
+		c.sleep(c.upTo(5 * time.Second))
+		c.call(c.master(q.Broker), deleteTopicRequest(q.Topic))
 	}
 }
 
