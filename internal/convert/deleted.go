@@ -54,13 +54,12 @@ func (r *queueReader) checkDeleted(q queueID, lastPhy int64) bool {
 		return false
 	}
 	// Java may have run as a slave that had yet to fetch the topic. A deletion removes the consumer offsets, and changes
-	// the table's version after the last message.
+	// the table's version after the last message of every queue.
 	lastMs := r.newestMs[topic]
 	if v := new(message.View); lastMs == 0 && r.log.Record(lastPhy, v) == nil {
 		lastMs = v.StoreTimestampMs
 	}
-	_, removed := m.topics.Removed[topic]
-	if removed || r.crashed && r.FixedMaster && m.allTopics && !r.unlisted[topic] && !r.hasOffsets[topic] && lastMs < m.topics.Version.TimestampMs {
+	if r.crashed && r.FixedMaster && m.allTopics && !r.unlisted[topic] && !r.hasOffsets[topic] && lastMs < m.topics.Version.TimestampMs {
 		m.topics.Removed[topic] = r.logEnd
 		return true
 	}

@@ -53,3 +53,25 @@ func TestDeletedTopicsAreFoundWithAnotherConfiguredFileSize(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, tree(t, j.FS, "/store")[j.path(topicsFile)], `"removedTopics":{"Deleted":`)
 }
+
+// A message that is newer than the topic table shows that the table is incomplete, whichever queue has it.
+func TestTheNewestQueueOfATopicDecidesWhetherItWasDeleted(t *testing.T) {
+	for newest := range int32(2) {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), true, func(all map[string]families) {
+			all[topicsDir]["kvDataVersion"]["kvDataVersionKey"] = []byte(`{"timestamp":1}`)
+			all[topicsDir][rocksdb.Default]["Deleted"] = []byte("{}")
+			// One queue of Unlisted has only an expired message, and the other has the last record of T.
+			queues := all[queueDir]
+			last := queues[rocksdb.Default][string(numbers(append(queueID{topic: lite}.key(""), 1), 3))]
+			for id, value := range map[int32][]byte{newest: last, 1 - newest: entryValue(100, 100)} {
+				q := queueID{"Unlisted", id}
+				queues[rocksdb.Default][string(numbers(append(q.key(""), 1), 0))] = value
+				queues[offsetFamily][string(q.key("max\x01"))] = numbers(slices.Clone(value[:8]), 0)
+			}
+		})
+		report, err := Run(t.Context(), j.Options)
+		require.NoError(t, err)
+		require.Contains(t, strings.Join(report.Warnings, "\n"), "consume their messages: Unlisted", "queue %d", newest)
+		require.NotContains(t, tree(t, j.FS, "/store")[j.path(topicsFile)], "Unlisted")
+	}
+}
