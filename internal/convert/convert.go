@@ -29,7 +29,7 @@ import (
 )
 
 // steps run in this order.
-var steps = []func(*conversion) error{discardRejectedStart, checkOneCopy, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageTimersAndTransactions, stagePops, stageRecovery}
+var steps = []func(*conversion) error{discardRejectedStart, checkOneCopy, checkEmptyDatabases, convertAccounts, readMetadata, convertQueues, stageMetadata, dropIndex, stageTimersAndTransactions, stagePops, stageRecovery}
 
 // Options describe a store and its Broker.
 type Options struct {
@@ -103,7 +103,7 @@ func newConversion(ctx context.Context, o Options) *conversion {
 func (c *conversion) needed() bool {
 	return c.exists(handover.StagingDir) || len(c.resetFiles()) > 0 ||
 		slices.ContainsFunc(slices.Concat(metadataDirs, queueDirs), c.isDatabase) ||
-		slices.ContainsFunc([]string{usersDir, aclsDir, messagesDir, popsDir}, c.hasData) ||
+		slices.ContainsFunc([]string{usersDir, aclsDir, messagesDir, popsDir}, c.hasData) || c.findLostFile() != nil ||
 		c.exists(messagesDir+"/CURRENT") &&
 			(c.exists(halfQueueDir) || slices.ContainsFunc([]string{"timerRocksDBEnable", "transRocksDBEnable", "indexRocksDBEnable"}, c.on))
 }
@@ -204,6 +204,30 @@ func (c *conversion) isDatabase(dir string) bool {
 		return false
 	}
 	return c.exists(dir+"/CURRENT") || c.exists(dir+"/IDENTITY") && c.hasData(dir)
+}
+
+// findLostFile returns an error if users, ACLs or pops seem to have no data only because a file is missing. Until its
+// first flush, a database has everything in the write-ahead log.
+func (c *conversion) findLostFile() error {
+	for _, dir := range []string{usersDir, aclsDir, popsDir} {
+		if dir == popsDir && !c.on("popConsumerKVServiceEnable") || !c.exists(dir+"/IDENTITY") || !c.isDatabase(dir) || c.hasData(dir) {
+			continue
+		}
+		db, err := rocksdb.Open(c.FS, c.path(dir))
+		if err != nil {
+			return err
+		}
+		db.Close()
+	}
+	return nil
+}
+
+// checkEmptyDatabases checks the databases that the later steps skip. They are stale once rocketd has used the store.
+func checkEmptyDatabases(c *conversion) error {
+	if !c.log.JavaRanLast() {
+		return nil
+	}
+	return c.findLostFile()
 }
 
 // open returns a database, which stays open until the last step has run.
