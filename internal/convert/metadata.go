@@ -20,6 +20,7 @@ import (
 	"rocketd/internal/rocksdb"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/table"
 )
 
 const (
@@ -33,6 +34,7 @@ const (
 	groupsFile       = "config/subscriptionGroup.json"
 	offsetsFile      = "config/consumerOffset.json"
 	lightOffsetsFile = "config/" + meta.LightOffsetsFile
+	discardFile      = "config/discardRocksDBState"
 )
 
 // metadataDirs is in the order of precedence.
@@ -64,7 +66,7 @@ type metadata struct {
 func readMetadata(c *conversion) error {
 	first := slices.IndexFunc(metadataDirs, c.isDatabase)
 	if first < 0 {
-		return nil
+		return c.checkMetadataRemoved()
 	}
 	dir, v2, single := metadataDirs[first], c.Keys["configManagerVersion"] == "v2", c.on("useSingleRocksDBForAllConfigs")
 	switch v1 := c.rocksDBStoreType() && !v2; {
@@ -84,6 +86,20 @@ func readMetadata(c *conversion) error {
 		return errors.Join(c.scan(v2Dir, rocksdb.Default, m.addV2), c.stage(v2Dir+"/CURRENT", []byte(handover.ConvertedGuardText)))
 	}
 	return m.readV1(c, dir == singleDir)
+}
+
+// checkMetadataRemoved fails if the selected metadata database was removed without an export. The store detects that
+// too, but only after the consume queues are converted. Their guard would then make discardRejectedStart retire the
+// restored database.
+func (c *conversion) checkMetadataRemoved() error {
+	selected := c.rocksDBStoreType() || c.Keys["configManagerVersion"] == "v2"
+	if !selected || !slices.ContainsFunc(queueDirs, c.isDatabase) || !c.log.JavaRanLast() || c.log.DiscardAccepted() ||
+		c.exists(topicsFile) || c.exists(topicsFile+table.BackupSuffix) ||
+		!c.exists("config/timermetrics") && !c.exists("config/transactionMetrics") { // a Broker of Java 5 writes these
+		return nil
+	}
+	return fmt.Errorf("%s is missing, and so is the RocksDB database that replaces it, so topics, consumer groups and offsets would be lost: "+
+		"restore the database in config (docs/migration.md). To start without them, run: touch %s", c.path(topicsFile), c.path(discardFile))
 }
 
 func (c *conversion) notSelected(dir, keys string) error {

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"math/bits"
+	"path"
 	"slices"
 	"testing"
 
@@ -33,6 +34,19 @@ func (j *javaStore) requireRejected(want string) {
 func (j *javaStore) remove(names ...string) {
 	for _, name := range names {
 		require.NoError(j.t, vfs.RemoveAll(j.FS, j.path(name)))
+	}
+}
+
+// moveAway moves files and directories out of the store, and returns a function that restores them.
+func (j *javaStore) moveAway(names ...string) (restore func()) {
+	require.NoError(j.t, j.FS.MkdirAll("/away"))
+	for _, name := range names {
+		require.NoError(j.t, move(j.FS, j.path(name), "/away/"+path.Base(name)))
+	}
+	return func() {
+		for _, name := range names {
+			require.NoError(j.t, move(j.FS, "/away/"+path.Base(name), j.path(name)))
+		}
 	}
 }
 
@@ -96,4 +110,22 @@ func TestAnUnusedDatabaseNeedsNoWAL(t *testing.T) {
 	j.writeUnflushed(usersDir, rocksdb.Default, nil) // from before rocketd's last run
 	j.remove(usersDir + walName)
 	j.requireServed(j.FS)
+}
+
+func TestRemovedMetadataDatabasesCanBeRestored(t *testing.T) {
+	for keys, dirs := range map[string][]string{
+		v1Keys: {topicsDir, groupsDir, offsetsDir},
+		doubleKeys + " combineCQUseRocksdbForLmq=true": {v2Dir},
+		doubleKeys: {v2Dir},
+	} {
+		t.Run(keys, func(t *testing.T) {
+			j := newJavaStore(t, options(vfs.NewMem(), "/store", keys), false, nil)
+			j.write("config/timermetrics", "{}")
+			j.remove(topicsFile)
+			restore := j.moveAway(dirs...)
+			require.ErrorContains(t, start(t, j.Options), "the database in config")
+			restore()
+			j.requireServed(j.FS)
+		})
+	}
 }
