@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"rocketd/internal/handover"
 	"rocketd/protocol/message"
 )
 
@@ -29,7 +30,7 @@ const (
 	// maxLightQueuesPerMessage limits the list in INNER_MULTI_DISPATCH.
 	maxLightQueuesPerMessage = 256
 	// maxLightQueues bounds the memory if enableLmqQuota is off.
-	maxLightQueues = 1_000_000
+	maxLightQueues = handover.MaxLightQueues
 )
 
 var (

@@ -11,13 +11,14 @@ import (
 	"hash/crc32"
 	"path"
 
+	"rocketd/internal/handover"
 	"rocketd/vfs"
 )
 
 const (
-	lightSnapshotName  = "rocketd.light"
-	lightSnapshotMagic = "RKTDLMQ1"
-	lightSnapshotHead  = 12 // magic and checksum
+	lightSnapshotName  = handover.LightFile
+	lightSnapshotMagic = handover.LightMagic
+	lightSnapshotHead  = handover.LightHeadBytes
 )
 
 var errLightSnapshot = errors.New("the snapshot of the light queues is damaged")
@@ -30,9 +31,9 @@ func (l *lightQueues) saveSnapshot(queues []*lightQueue, end, lastMs int64) erro
 	if err := l.syncFiles(queues); err != nil {
 		return err
 	}
-	b := append(make([]byte, 0, l.snapshotBytes+l.snapshotBytes/8+64), lightSnapshotMagic+"\x00\x00\x00\x00"...)
+	b := make([]byte, 0, l.snapshotBytes+l.snapshotBytes/8+64)
 	err := vfs.Guard(func() error {
-		b = appendNumbers(b, end, int64(l.s.log.tailSum(end)), l.s.queues.fileSize, int64(len(queues)))
+		b = handover.AppendLightHeader(b, end, l.s.log.tailSum(end), l.s.queues.fileSize, len(queues))
 		return nil
 	})
 	if err != nil {
@@ -48,7 +49,7 @@ func (l *lightQueues) saveSnapshot(queues []*lightQueue, end, lastMs int64) erro
 	if inFiles.offset < end {
 		inFiles.ms, _ = l.s.storeTimeAt(inFiles.offset)
 	}
-	binary.BigEndian.PutUint32(b[len(lightSnapshotMagic):], crc32.Checksum(b[lightSnapshotHead:], castagnoli))
+	handover.PutLightChecksum(b)
 	if err := l.s.disk.runRetrying(func() error { return vfs.WriteFileAtomic(l.s.Files(), l.s.lightSnapshotPath(), b) }); err != nil {
 		return err
 	}
@@ -75,19 +76,13 @@ func (q *lightQueue) appendTo(b []byte, entries []cqEntry) []byte {
 	if len(files) > 0 {
 		base = files[0].base
 	}
-	b = append(appendNumbers(b, int64(len(q.topic))), q.topic...)
-	b = appendNumbers(b, q.created, q.lastMs.Load(), q.min.Load(), q.written, base, int64(len(files)), int64(len(entries)))
+	b = handover.AppendLightQueue(b, handover.LightQueue{
+		Name: q.topic, Created: q.created, LastMs: q.lastMs.Load(), Min: q.min.Load(), Written: q.written, Base: base, Files: int64(len(files)), Entries: len(entries),
+	})
 	previous := q.created
 	for _, u := range entries {
-		b = appendNumbers(b, u.phyOffset-previous, int64(u.size), u.tagsCode)
+		b = handover.AppendLightEntry(b, previous, u.phyOffset, u.size, u.tagsCode)
 		previous = u.phyOffset
-	}
-	return b
-}
-
-func appendNumbers(b []byte, numbers ...int64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendVarint(b, n)
 	}
 	return b
 }

@@ -9,12 +9,13 @@ package store
 
 import (
 	"encoding/binary"
-	"math"
 	"sync/atomic"
+
+	"rocketd/internal/handover"
 )
 
 // cqEntryBytes is the size of a consume queue entry on disk.
-const cqEntryBytes = 20
+const cqEntryBytes = handover.EntryBytes
 
 // cqEntry is a consume queue entry. Java: CqUnit.
 type cqEntry struct {
@@ -25,18 +26,14 @@ type cqEntry struct {
 
 // blank is the entry for a queue offset without a message. It pads a queue that starts in the middle of a file, and
 // replaces a record that the commit log has lost.
-var blank = cqEntry{size: math.MaxInt32}
+var blank = cqEntry{size: handover.BlankSize}
 
 func (u cqEntry) isBlank() bool { return u == blank }
 
 // valid reports whether an entry read from a file was ever written; unwritten space is zeros.
 func (u cqEntry) valid() bool { return u.phyOffset >= 0 && u.size > 0 }
 
-func (u cqEntry) put(b []byte) {
-	binary.BigEndian.PutUint64(b, uint64(u.phyOffset))
-	binary.BigEndian.PutUint32(b[8:], uint32(u.size))
-	binary.BigEndian.PutUint64(b[12:], uint64(u.tagsCode))
-}
+func (u cqEntry) put(b []byte) { handover.PutEntry(b, u.phyOffset, u.size, u.tagsCode) }
 
 func decodeCQEntry(b []byte) cqEntry {
 	return cqEntry{

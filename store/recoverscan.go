@@ -7,6 +7,7 @@ package store
 import (
 	"errors"
 
+	"rocketd/internal/handover"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -233,7 +234,7 @@ func (ahead readAhead) at(q *queue, n int64) cqEntry {
 const (
 	maxQueueOffset = 1 << 56
 	// maxGapEntries is the maximum number of records that may be missing between two records of a queue.
-	maxGapEntries = 1 << 20
+	maxGapEntries = handover.MaxGapEntries
 )
 
 // bridge extends a queue to offset n when the records before n are missing from the commit log. It fills the gap with

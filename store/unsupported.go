@@ -68,10 +68,10 @@ var unconvertedFiles = []unconvertedPath{
 
 // unconvertedState leaves those files complete.
 var unconvertedState = []unconvertedPath{
-	{"config/users", rocksDBHasData},
-	{"config/acls", rocksDBHasData},
-	{"rocksdbstore", rocksDBHasData},
-	{"kvStore", rocksDBHasData},
+	{"config/users", handover.RocksDBHasData},
+	{"config/acls", handover.RocksDBHasData},
+	{"rocksdbstore", handover.RocksDBHasData},
+	{"kvStore", handover.RocksDBHasData},
 }
 
 // unsupportedPaths lists where unsupported data can be found.
@@ -178,21 +178,6 @@ func checkFeatures(fsys vfs.FS, cfg *Config) error {
 // rocksDBExists reports whether dir is a RocksDB database, which always has a file CURRENT.
 func rocksDBExists(fsys vfs.FS, dir string) (bool, error) {
 	return vfs.Exists(fsys, path.Join(dir, "CURRENT"))
-}
-
-// rocksDBHasData reports whether a RocksDB database has data in SST files, blob files or its write-ahead log.
-func rocksDBHasData(fsys vfs.FS, dir string) (bool, error) {
-	infos, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	for _, info := range infos {
-		ext := path.Ext(info.Name)
-		if !info.Dir && info.Size > 0 && (ext == ".sst" || ext == ".log" || ext == ".blob") {
-			return true, nil
-		}
-	}
-	return false, err
 }
 
 // remappedTopicsExist reports whether the file defines a static topic with a remapped queue.

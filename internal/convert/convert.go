@@ -191,11 +191,9 @@ func (c *conversion) read(name string) []byte {
 
 // hasData reports whether a directory has RocksDB tables or a write-ahead log that is not empty.
 func (c *conversion) hasData(dir string) bool {
-	infos, err := c.FS.List(c.path(dir))
+	found, err := handover.RocksDBHasData(c.FS, c.path(dir))
 	c.check(err)
-	return slices.ContainsFunc(infos, func(info vfs.Info) bool {
-		return !info.Dir && info.Size > 0 && slices.Contains([]string{".sst", ".log", ".blob"}, path.Ext(info.Name))
-	})
+	return found
 }
 
 // isDatabase reports whether a directory holds a database that no step has retired, even an empty or damaged one.

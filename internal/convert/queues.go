@@ -317,7 +317,7 @@ func (r *queueReader) copyQueue(q queueID, end, lastPhy int64) error {
 		case e.phyOffset < logMin:
 			expired = e
 			return r.progress("consume queue entries", r.out.entries)
-		case next >= 0 && offset-next > maxGapEntries:
+		case next >= 0 && offset-next > handover.MaxGapEntries:
 			return damaged(fmt.Errorf("the entries from %d to %d are missing", next, offset-1))
 		}
 		if !q.isLight() {

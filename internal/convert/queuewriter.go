@@ -6,26 +6,20 @@
 package convert
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"math"
 	"path"
 	"slices"
 
+	"rocketd/internal/handover"
 	"rocketd/vfs"
 )
 
 const (
-	lightFile  = "rocketd.light"
-	entryBytes = 20
+	lightFile  = handover.LightFile
+	entryBytes = handover.EntryBytes
 	// bufferedEntries is the number of entries per write.
 	bufferedEntries = 4096
-	// These three limits are the store's. A light queue with fewer than spillEntries needs no directory.
-	spillEntries   = 256
-	maxGapEntries  = 1 << 20
-	maxLightQueues = 1_000_000
 	// maxSyncedQueues is the number of queues beyond which one syncfs replaces their fsyncs.
 	maxSyncedQueues = 128
 )
@@ -36,7 +30,7 @@ type entry struct {
 }
 
 // blank takes the place of a missing entry.
-var blank = entry{size: math.MaxInt32}
+var blank = entry{size: handover.BlankSize}
 
 type queueWriter struct {
 	c           *conversion
@@ -118,7 +112,7 @@ func (w *queueWriter) flush() error {
 }
 
 func (w *queueWriter) write(offset int64, entries []entry) error {
-	c, be := w.c, binary.BigEndian
+	c := w.c
 	c.Bytes += int64(len(entries)) * entryBytes
 	c.Partial = c.DryRunBytes > 0 && c.Bytes > c.DryRunBytes
 	for len(entries) > 0 && !c.Partial {
@@ -129,9 +123,9 @@ func (w *queueWriter) write(offset int64, entries []entry) error {
 			}
 		}
 		n := min(int64(len(entries)), w.fileEntries-pos)
-		w.buf = w.buf[:0]
-		for _, e := range entries[:n] {
-			w.buf = be.AppendUint64(be.AppendUint32(be.AppendUint64(w.buf, uint64(e.phyOffset)), uint32(e.size)), uint64(e.tagsCode))
+		w.buf = slices.Grow(w.buf[:0], int(n)*entryBytes)[:n*entryBytes]
+		for i, e := range entries[:n] {
+			handover.PutEntry(w.buf[i*entryBytes:], e.phyOffset, e.size, e.tagsCode)
 		}
 		if _, err := w.file.WriteAt(w.buf, pos*entryBytes); err != nil {
 			return err
@@ -172,7 +166,7 @@ func (w *queueWriter) closeFile() (err error) {
 func (w *queueWriter) end() error {
 	var base, files int64
 	snapshotFull := w.snapshotEntries >= w.c.Store.QueueTailMaxUnits*3/2 // what the store keeps in memory after a spill
-	if !w.light || w.next-w.first >= spillEntries || snapshotFull || w.pending[0] == blank {
+	if !w.light || w.next-w.first >= handover.SpillEntries || snapshotFull || w.pending[0] == blank {
 		if err := errors.Join(w.flush(), w.closeFile()); err != nil {
 			return err
 		}
@@ -182,28 +176,22 @@ func (w *queueWriter) end() error {
 		w.queues++
 		return nil
 	}
-	if w.lightQueues++; w.lightQueues > maxLightQueues {
-		return fmt.Errorf("%s has more than the %d light queues and lite topics that rocketd supports", w.c.path(queueDir), maxLightQueues)
+	if w.lightQueues++; w.lightQueues > handover.MaxLightQueues {
+		return fmt.Errorf("%s has more than the %d light queues and lite topics that rocketd supports", w.c.path(queueDir), handover.MaxLightQueues)
 	}
 	if files == 0 { // the first clean shutdown creates its directory
 		w.c.reserve(2*blockBytes + inBlocks((w.first%w.fileEntries+int64(len(w.pending)))*entryBytes))
 	}
-	n, previous := int64(len(w.pending)), w.created
-	w.snapshot = append(appendVarints(w.snapshot, int64(len(w.queue.topic))), w.queue.topic...)
-	w.snapshot = appendVarints(w.snapshot, w.created, w.lastMs, w.first, w.next-n, base, files, n)
+	n, previous := len(w.pending), w.created
+	w.snapshot = handover.AppendLightQueue(w.snapshot, handover.LightQueue{
+		Name: w.queue.topic, Created: w.created, LastMs: w.lastMs, Min: w.first, Written: w.next - int64(n), Base: base, Files: files, Entries: n,
+	})
 	for _, e := range w.pending {
-		w.snapshot = appendVarints(w.snapshot, e.phyOffset-previous, int64(e.size), e.tagsCode)
+		w.snapshot = handover.AppendLightEntry(w.snapshot, previous, e.phyOffset, e.size, e.tagsCode)
 		previous = e.phyOffset
 	}
 	w.snapshotEntries += len(w.pending)
 	return nil
-}
-
-func appendVarints(b []byte, numbers ...int64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendVarint(b, n)
-	}
-	return b
 }
 
 // finish makes the queues durable. They cover the commit log below the given offset.
@@ -227,7 +215,7 @@ func (w *queueWriter) finish(covered int64) (err error) {
 	if err != nil {
 		return err
 	}
-	b := append(appendVarints([]byte("RKTDLMQ1\x00\x00\x00\x00"), covered, int64(sum), w.fileEntries*entryBytes, int64(w.lightQueues)), w.snapshot...)
-	binary.BigEndian.PutUint32(b[8:], crc32.Checksum(b[12:], crc32.MakeTable(crc32.Castagnoli)))
+	b := append(handover.AppendLightHeader(nil, covered, sum, w.fileEntries*entryBytes, w.lightQueues), w.snapshot...)
+	handover.PutLightChecksum(b)
 	return c.stage(lightFile, b)
 }

@@ -5,6 +5,10 @@
 package handover
 
 import (
+	"errors"
+	"io/fs"
+	"path"
+
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -32,6 +36,21 @@ const (
 // IsGuard reports whether the contents of a file CURRENT are those of a rollback guard.
 func IsGuard(text []byte) bool {
 	return string(text) == GuardText || string(text) == ConvertedGuardText
+}
+
+// RocksDBHasData reports whether a RocksDB database has data in SST files, blob files or its write-ahead log.
+func RocksDBHasData(fsys vfs.FS, dir string) (bool, error) {
+	infos, err := fsys.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	for _, info := range infos {
+		ext := path.Ext(info.Name)
+		if !info.Dir && info.Size > 0 && (ext == ".sst" || ext == ".log" || ext == ".blob") {
+			return true, nil
+		}
+	}
+	return false, err
 }
 
 // Recovery tells the first recovery after a conversion which files it can trust.
