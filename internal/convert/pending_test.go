@@ -15,14 +15,15 @@ import (
 	"rocketd/vfs"
 )
 
-func putRecord(t *testing.T, o Options, topic, property, value string) {
+func putRecord(t *testing.T, o Options, topic, property, value string) (phyOffset int64) {
 	s, err := openStore(o)
 	require.NoError(t, err)
 	m := &message.Message{Topic: topic, Body: []byte{0}}
 	m.SetProperty(property, value)
-	_, err = s.Put(m)
+	receipt, err := s.Put(m)
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
+	return receipt.PhyOffset
 }
 
 // killedWithPending returns the store of a killed Java, whose database lacks a transaction and a scheduled message.

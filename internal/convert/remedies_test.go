@@ -9,12 +9,15 @@ import (
 	"math/bits"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/handover"
 	"rocketd/internal/rocksdb"
 	"rocketd/internal/rocksdb/pending"
+	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
 
@@ -127,5 +130,225 @@ func TestRemovedMetadataDatabasesCanBeRestored(t *testing.T) {
 			restore()
 			j.requireServed(j.FS)
 		})
+	}
+}
+
+func TestRemovedMetadataCanBeDiscarded(t *testing.T) {
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
+	j.write("config/timermetrics", "{}")
+	j.remove(topicsFile, topicsDir, groupsDir, offsetsDir)
+	j.requireRejected("touch " + j.path(discardFile))
+	j.write(discardFile, "")
+	for range 2 {
+		require.NoError(t, start(t, j.Options))
+		require.Equal(t, j.want, j.servedQueues())
+		accounts := newConversion(t.Context(), j.Options).newAccounts(j.FS, j.path(accountsFile))
+		require.NoError(t, accounts.Load())
+		require.Len(t, accounts.Users(""), 1)
+	}
+}
+
+func (j *javaStore) servedQueues() string {
+	s, err := openStore(j.Options)
+	require.NoError(j.t, err)
+	defer s.Close()
+	return describeQueues(j.t, s)
+}
+
+func TestOpenTransactionsOfARemovedDatabaseAreRestoredOrDiscarded(t *testing.T) {
+	for _, discard := range []bool{false, true} {
+		j := javaFiles(t, "transRocksDBEnable=true")
+		j.remove(handover.GuardDir)
+		restoreUsers := j.moveAway(usersDir, aclsDir) // the store does not open beside them
+		half := putRecord(t, j.Options, pending.HalfTopic, message.PropUniqKey, "half")
+		restoreUsers()
+		j.remove("rocketd.mark", "rocketd.queues", lightFile)
+		require.ErrorContains(t, start(t, j.Options), "is needed for 1 open transactions: restore it")
+		want := []string{"open transactions: 1"}
+		if discard {
+			j.write(discardFile, "")
+			want = nil
+		} else {
+			require.NoError(t, rocksdb.Write(j.FS, j.path(messagesDir), families{pending.Transactions: {string(numbers(nil, half)) + "@T@half": make([]byte, 8)}}))
+		}
+		report, err := Run(t.Context(), j.Options)
+		require.NoError(t, err)
+		require.Equal(t, want, report.Counts)
+		j.requireServed(j.FS)
+		if discard { // the file is needed only once
+			j.remove(discardFile)
+			j.requireServed(j.FS)
+		}
+	}
+}
+
+func TestADamagedWALCanBeRestoredOrSkipped(t *testing.T) {
+	for _, dir := range []string{usersDir, aclsDir, offsetsDir} {
+		for _, restore := range []bool{true, false} {
+			j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), true, nil)
+			wal := j.writeUnflushed(dir, rocksdb.Default, j.databases[dir][rocksdb.Default])
+			j.write(dir+walName, wal+wal[:20]+"damage"+wal[26:])
+			j.requireRejected(j.path(dir+walName) + ": checksum mismatch")
+			j.requireRejected("restore it from a backup, or start and stop Apache RocketMQ once")
+			if restore {
+				j.write(dir+walName, wal)
+			} else { // RocksDB writes the readable records to a table, and starts an empty log
+				j.remove(dir)
+				require.NoError(t, rocksdb.Write(j.FS, j.path(dir), j.databases[dir]))
+				j.write(dir+"/IDENTITY", "id")
+				j.write(dir+"/000012.log", "")
+			}
+			j.requireServed(j.FS, dir)
+		}
+	}
+}
+
+func TestARejectedStoreConvertsAfterItsRemedy(t *testing.T) {
+	// Each function causes its error, and returns the remedy.
+	for want, cause := range map[string]func(*javaStore) (remedy func()){
+		"use that configuration": func(j *javaStore) func() {
+			j.Options = options(j.FS, "/store", "")
+			return func() { j.Options = options(j.FS, "/store", v1Keys) }
+		},
+		"move that directory out of the store": func(j *javaStore) func() {
+			require.NoError(t, rocksdb.Write(j.FS, j.path(v2Dir), nil))
+			return func() { j.moveAway(v2Dir) }
+		},
+		"useSeparateStorePathForRocksdbCQ=true, use": func(j *javaStore) func() {
+			require.NoError(t, rocksdb.Write(j.FS, j.path(handover.GuardDir), nil))
+			return func() { j.moveAway(handover.GuardDir) }
+		},
+		"remove the path from storePathCommitLog and readOnlyCommitLogStorePaths": func(j *javaStore) func() {
+			j.Store.ReadOnlyCommitLogStorePaths = "/empty"
+			return func() { j.Store.ReadOnlyCommitLogStorePaths = "" }
+		},
+		"is storePathCommitLog correct, and is its disk mounted?": func(j *javaStore) func() { return j.moveAway("commitlog") },
+		"then remove the directory compaction": func(j *javaStore) func() {
+			j.write("compaction/compactionLog/C/0/00000000000000000000", "record")
+			return func() { j.remove("compaction") }
+		},
+		"remove the key and config/tieredStoreMetadata.json": func(j *javaStore) func() {
+			j.write("config/tieredStoreMetadata.json", `{"commitLogFileSegmentTable":{"T":{}}}`)
+			return func() { j.remove("config/tieredStoreMetadata.json") }
+		},
+	} {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
+		remedy := cause(j)
+		j.requireRejected(want)
+		remedy()
+		j.requireServed(j.FS, want)
+	}
+}
+
+func TestADamagedCommitLogFileCanBeRestored(t *testing.T) {
+	const segment = "commitlog/00000000000000032768"
+	o := options(vfs.NewMem(), "/store", v1Keys)
+	delete(o.Keys, "storeType") // omits the deleted lite topic, which this kill would bring back
+	j := newJavaStore(t, o, true, func(all map[string]families) {
+		all[queueDir][offsetFamily][string(queueID{topic: checkpointTopic}.key("max\x01"))] = numbers(nil, 32768)
+		delete(all[topicsDir][rocksdb.Default], "Emptied") // the kill has lost the deletion of its queue too
+	})
+	backup := tree(t, j.FS, j.path("commitlog"))[j.path(segment)]
+	j.write(segment, "damaged"+backup[len("damaged"):])
+	j.requireRejected("is damaged at 32768, before its last file: restore it")
+	j.write(segment, backup)
+	j.requireServed(j.FS)
+}
+
+// Java 5.3 ignores the guard, and creates all its databases beside rocketd's files.
+func TestEitherCopyIsServedAfterJavaHasIgnoredTheGuard(t *testing.T) {
+	for _, keepFiles := range []bool{true, false} {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
+		j.requireServed(j.FS)
+		for dir, contents := range j.databases {
+			if keepFiles {
+				contents = families{"unused": {"k": nil}}
+			}
+			require.NoError(t, rocksdb.Write(j.FS, j.path(dir), contents))
+		}
+		require.NoError(t, j.FS.WriteFileAt(j.path("checkpoint"), []byte("java"), 28))
+		j.requireRejected("move config/topics, config/subscriptionGroups, config/consumerOffsets, the files (not the subdirectories) in consumequeue out")
+		moved := []string{accountsFile, topicsFile}
+		if keepFiles {
+			moved = []string{usersDir, aclsDir, topicsDir, groupsDir, offsetsDir}
+			infos, err := j.FS.List(j.path(queueDir))
+			require.NoError(t, err)
+			for _, info := range infos {
+				if !info.Dir {
+					moved = append(moved, path.Join(queueDir, info.Name))
+				}
+			}
+		}
+		j.moveAway(moved...)
+		j.requireServed(j.FS, "keepFiles=%t", keepFiles)
+	}
+}
+
+func TestATopicThatJavaHasNotStoredCanBeCreatedAgain(t *testing.T) {
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys+" configManagerVersion=v2"), false, func(all map[string]families) {
+		delete(all[v2Dir][rocksdb.Default], "\x01\x00\x03\x02\x00\x01T")
+	})
+	report, err := Run(t.Context(), j.Options)
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(report.Warnings, "\n"), "create them again to consume their messages: T")
+	require.NoError(t, start(t, j.Options))
+	topics := tree(t, j.FS, j.path("config"))[j.path(topicsFile)]
+	j.write(topicsFile, strings.Replace(topics, `"topicConfigTable":{`, `"topicConfigTable":{"T":{"topicName":"T","readQueueNums":3},`, 1))
+	j.requireServed(j.FS)
+}
+
+// requireHandedBack runs Back, and converts its result again without the files that Java cannot read.
+func (j *javaStore) requireHandedBack(maxMappings int) {
+	j.t.Helper()
+	report, err := Back(j.t.Context(), j.Options, maxMappings)
+	require.NoError(j.t, err)
+	require.Subset(j.t, report.Counts, []string{"users: 1", "ACLs: 1"})
+	if !j.Store.DLedger { // rocketd would rebuild the queues of a Java member
+		j.remove("rocketd.mark", "rocketd.queues", lightFile)
+	}
+	j.requireServed(j.FS)
+}
+
+func TestBackSucceedsAfterTheArchiveIsDeletedAndTheMappingLimitIsRaised(t *testing.T) {
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
+	j.requireServed(j.FS)
+	j.remove(archiveDir)
+	j.requireServed(j.FS)
+	j.Options = options(j.FS, "/store", "")
+	_, err := Back(t.Context(), j.Options, 2)
+	require.ErrorContains(t, err, "raise vm.max_map_count (now 2) and ulimit -n to 6")
+	j.requireHandedBack(6)
+}
+
+func TestBackSucceedsAfterACrashedDLedgerMemberIsRestarted(t *testing.T) {
+	j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys+" dLegerSelfId=n0"), false, nil)
+	j.requireServed(j.FS)
+	j.write("abort", "")
+	j.Options = options(j.FS, "/store", "dLegerSelfId=n0")
+	_, err := Back(t.Context(), j.Options, 100)
+	require.ErrorContains(t, err, "start rocketd, and stop it")
+	require.NoError(t, start(t, j.Options))
+	j.requireHandedBack(100)
+}
+
+func TestBackSucceedsAfterAStartOfJavaWithoutIt(t *testing.T) {
+	const delays = `{"offsetTable":{1:4}}`
+	for _, rejected := range []bool{true, false} {
+		j := newJavaStore(t, options(vfs.NewMem(), "/store", v1Keys), false, nil)
+		j.write("config/delayOffset.json", delays)
+		j.requireServed(j.FS)
+		created := []string{usersDir, aclsDir}
+		if rejected {
+			created = append(created, topicsDir, groupsDir, offsetsDir)
+			j.write("config/delayOffset.json", `{"offsetTable":{}}`)
+		} else { // Java has run without users
+			require.NoError(t, j.FS.WriteFileAt(j.path("checkpoint"), []byte("java"), 28))
+		}
+		for _, dir := range created {
+			j.writeUnflushed(dir, rocksdb.Default, nil)
+		}
+		j.Options = options(j.FS, "/store", "")
+		j.requireHandedBack(100)
+		require.Equal(t, delays, tree(t, j.FS, j.path("config"))[j.path("config/delayOffset.json")])
 	}
 }
