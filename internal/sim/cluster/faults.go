@@ -27,7 +27,7 @@ var injectors = map[plan.Kind]func(*fault){
 	plan.FullDisk: (*fault).fullDisk, plan.FailedFsync: (*fault).failedFsync, plan.DamageWheel: (*fault).damageWheel,
 
 	plan.Isolate: (*fault).isolate, plan.OneWay: (*fault).oneWay, plan.StallPort: (*fault).stallPort, plan.CutSlaves: (*fault).cutSlaves,
-	plan.Reset: (*fault).reset, plan.LagCrash: (*fault).lagCrash,
+	plan.Reset: (*fault).reset, plan.LagCrash: (*fault).lagCrash, plan.FailoverLoop: (*fault).failoverLoop, plan.RejoinCut: (*fault).rejoinCut,
 
 	plan.Elect: (*fault).elect, plan.ReplaceDisk: (*fault).replaceDisk, plan.RestoreDisk: (*fault).restoreDisk, plan.Promote: (*fault).promote,
 	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleDays, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,

@@ -92,14 +92,18 @@ func (f *fault) crashAtWrite() {
 // fullDisk fails the writes that need space. Retention may delete unexpired messages from a full disk, so unless that is
 // switched off, the space is back when the Broker next measures it.
 func (f *fault) fullDisk() {
-	defer f.host.record(history.DiskFault, "full disk")()
-	freed := false
+	end, freed := f.host.record(history.DiskFault, "full disk"), false
 	f.healLater(f.host.addDiskFault(func(op vfs.Op) error {
 		if freed = freed || op.Kind == opUsage && f.plan.Keys["cleanFileForciblyEnable"] != "false"; freed {
 			return nil
 		}
 		return vfs.FullDisk(op)
 	}))
+	if end(); f.oneIn(3) { // before the failed saves are retried
+		f.sleep(f.delay(0, 1000))
+		f.host.crash(f.anyCrash(), "")
+		f.host.downFor(f.delay(3000))
+	}
 }
 
 // failedFsync fails one fsync. The store then needs a restart, which may find the unwritten pages in the page cache.

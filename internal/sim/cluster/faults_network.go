@@ -31,11 +31,13 @@ func (g *group) has(ip netip.Addr) bool {
 	return slices.ContainsFunc(g.replicas, func(h *host) bool { return h.ip == ip })
 }
 
+func isServer(ip netip.Addr) bool { return ip != clientIP }
+
 func (f *fault) isolate() {
 	if f.oneIn(2) {
 		f.healLater(f.host.cutOff("everything", func(netip.Addr) bool { return true }))
 	} else {
-		f.healLater(f.host.cutOff("all servers", func(ip netip.Addr) bool { return ip != clientIP }))
+		f.healLater(f.host.cutOff("all servers", isServer))
 	}
 }
 
@@ -90,6 +92,35 @@ func (f *fault) crashAheadOfSlaves(lag time.Duration) *host {
 	master.crash(plan.Pick(f.rand, history.PowerLoss, f.anyCrash()), "")
 	heal()
 	return master
+}
+
+// failoverLoop leaves the replicas with commit logs that end in different epochs.
+func (f *fault) failoverLoop() {
+	g := f.group
+	f.host = f.anySlave()
+	defer f.stallReplication()()
+	for range 2 + f.rand.IntN(3) {
+		f.sleep(f.delay(300, 1900))
+		master, epochs := g.master, len(g.epochs)
+		master.crash(f.anyCrash(), "in a failover loop")
+		master.downFor(f.delay(3000, 6000))
+		f.await(electTimeout, func() bool { return len(g.epochs) > epochs })
+	}
+}
+
+// rejoinCut lets a master's change of the SyncStateSet reach the controllers or voters, but not their responses the master.
+func (f *fault) rejoinCut() {
+	slave := f.anySlave()
+	f.takeDown(slave)
+	slave.downFor(3*time.Second + f.delay(3000))
+	f.awaitEvent(plan.SlaveConnected, eventTimeout)
+	master := f.group.master
+	defer master.block("the controllers and voters seem silent", func(from, to netip.AddrPort) bool {
+		return to.Addr() == master.ip && (from.Port() == controllerPort || from.Port() == f.group.raftPort)
+	})()
+	f.sleep(f.delay(500, 3000))
+	f.duration += 10 * time.Second // a controller then takes the master for dead
+	f.healLater(master.cutOff("all servers", isServer))
 }
 
 func (f *fault) reset() {

@@ -7,6 +7,7 @@ package cluster
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"rocketd/internal/sim/history"
 	"rocketd/internal/sim/plan"
@@ -52,7 +53,17 @@ func (f *fault) crashTogether(hosts []*host, effect history.Effect) {
 	for _, h := range hosts {
 		h.crash(effect, "with other hosts")
 	}
-	f.parallel(hosts, func(h *host) { h.downFor(upTo(f.rand, f.duration)) })
+	var late *host // the others must then work with what their own disks have
+	if f.oneIn(4) {
+		late = plan.Pick(f.rand, f.group.master, plan.Pick(f.rand, hosts...))
+	}
+	f.parallel(hosts, func(h *host) {
+		down := upTo(f.rand, f.duration)
+		if h == late {
+			down += 10*time.Second + f.delay(15000)
+		}
+		h.downFor(down)
+	})
 }
 
 func (f *fault) crashLoop() {

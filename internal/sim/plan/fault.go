@@ -35,6 +35,8 @@ const (
 	CrashLoop    Kind = "crash-loop"     // several crashes, each during or soon after the start
 	StallCrash   Kind = "stall-crash"    // fsync hangs for some files, and then the power fails
 	LagCrash     Kind = "lag-crash"      // replication of messages or metadata hangs, and then the host crashes
+	FailoverLoop Kind = "failover-loop"  // several masters crash soon after their election, while one replica lags
+	RejoinCut    Kind = "rejoin-cut"     // a master is cut off while it adds a slave to the SyncStateSet
 	Pause        Kind = "pause"
 	Isolate      Kind = "isolate" // from all servers, and sometimes from the clients
 	OneWay       Kind = "one-way"
@@ -65,8 +67,8 @@ const (
 var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, LoseHost}
 
 // Kinds are all kinds.
-var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, LagCrash, Pause, Isolate, OneWay,
-	StallPort, CutSlaves, Reset, SlowDisk, FullDisk, FailedFsync, DamageWheel, ClockStep, Elect, ClientCrash}, exclusiveKinds...)
+var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, LagCrash, FailoverLoop, RejoinCut,
+	Pause, Isolate, OneWay, StallPort, CutSlaves, Reset, SlowDisk, FullDisk, FailedFsync, DamageWheel, ClockStep, Elect, ClientCrash}, exclusiveKinds...)
 
 // Exclusive reports whether the fault starts only when the others have ended and all replicas are in sync, as the
 // manual demands of an operator.
@@ -76,7 +78,7 @@ func (k Kind) appliesTo(p Plan) bool {
 	switch k {
 	case LagCrash, StallPort, CutSlaves, ReplaceDisk, RestoreDisk, Backlog, IdleRebuild:
 		return p.Replicas > 1
-	case Elect:
+	case Elect, FailoverLoop, RejoinCut:
 		return p.Mode.FailsOver()
 	case Promote:
 		return p.Mode != history.Single && !p.Mode.FailsOver()

@@ -72,7 +72,7 @@ func (p *Plan) chooseCluster(r *rand.Rand, o Options) {
 	if skew := Pick(r, 0, 0, 1500, 10000); !o.NoSkew {
 		p.ClockSkewMs = skew
 	}
-	p.Replicas = cmp.Or(o.Replicas, Pick(r, 3, 3, 3, 2))
+	p.Replicas = cmp.Or(o.Replicas, Pick(r, 3, 3, 2))
 	switch p.Mode {
 	case history.Single:
 		p.Replicas = 1
@@ -122,7 +122,7 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	light := workloadNames(p.Mode, false)
 	heavy := slices.DeleteFunc(workloadNames(p.Mode, true), func(name string) bool { return slices.Contains(light, name) })
-	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 4, 5, 8))
+	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
 	// These keep the most state beside the commit log, so they run more often than the others.
 	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); len(p.Workloads) > 1 && !slices.Contains(p.Workloads, name) {
 		p.Workloads[0] = name
@@ -147,8 +147,8 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 	}
 	if len(o.Kinds) == 0 { // every plan restarts servers, because most bugs show only in recovery
 		kinds = append(subset(r, kinds, 1+r.IntN(7)), Pick(r, Kill, Stop, PowerLoss, CrashAtWrite))
-		compound := slices.DeleteFunc([]Kind{StallCrash, LagCrash, CrashAll, Promote, MinorityDown}, func(k Kind) bool { return !k.appliesTo(*p) })
-		kinds = append(kinds, Pick(r, compound...))
+		compound := []Kind{StallCrash, LagCrash, CrashAll, Promote, MinorityDown, FailoverLoop, RejoinCut}
+		kinds = append(kinds, subset(r, slices.DeleteFunc(compound, func(k Kind) bool { return !k.appliesTo(*p) }), 2)...)
 	}
 	var last []Fault
 	maxGapMs := Pick(r, 6000, 10000, 20000)
