@@ -46,9 +46,19 @@ func (c *checker) checkPair(group string, a, b *message) {
 		a, b = b, a
 	}
 	isAck := func(op *history.Op) bool { return op.Kind == history.Ack && op.Group == group }
-	if first, second := a.first(isAck), b.first(isAck); first != nil && second != nil && second.Start < first.Start {
+	first, second := a.first(isAck), b.first(isAck)
+	if first != nil && second != nil && second.Start < first.Start && (first.Client == second.Client || !c.mayLoseLockAndOffset(second)) {
 		c.report(Order, first, "was processed by group %s after the later message %s", group, second.Subject)
 	}
+}
+
+// mayLoseLockAndOffset reports whether the consumer of ack relied on a lock and an offset that were both allowed to be undone.
+// It then runs ahead of a second consumer of the queue.
+func (c *checker) mayLoseLockAndOffset(ack *history.Op) bool {
+	return c.byKind[history.Lock].has(func(lock *history.Op) bool {
+		return lock.Client == ack.Client && lock.Queue == ack.Queue && lock.Start < ack.Start && ack.Start < lock.Start+lock.Lease &&
+			c.mayLose(progress, lock) && c.mayLose(unconfirmed, lock)
+	})
 }
 
 // checkOrderedPops verifies that no consumer gets messages of a queue while another one holds some.

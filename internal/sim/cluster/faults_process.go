@@ -54,7 +54,7 @@ func (f *fault) crashTogether(hosts []*host, effect history.Effect) {
 		h.crash(effect, "with other hosts")
 	}
 	var late *host // the others must then work with what their own disks have
-	if f.oneIn(4) {
+	if f.oneIn(4) && len(hosts) > 0 {
 		late = plan.Pick(f.rand, f.group.master, plan.Pick(f.rand, hosts...))
 	}
 	f.parallel(hosts, func(h *host) {
