@@ -56,7 +56,10 @@ func (t *Tracker) rewindGroup(peerID uint64, h *protocol.PullHeader) (int64, boo
 	_, pulled := offsets.QueryPull(r.reader, r.topic, r.queueID)
 	// Shortly after the loss any offset may be stale, even a newly committed one. Later, only a known consumer's may be.
 	suspect := recent || pulled && committed <= firstNew
-	if _, sent := t.moves.last(r, peerID); sent || !lost || !suspect || h.QueueOffset <= max(firstNew, start) {
+	_, sent := t.moves.last(r, peerID)
+	// Only push consumers commit with a pull, and they cannot seek. One that is back at its old offset has loaded it from a slave.
+	reloaded := recent && h.SysFlag&protocol.PullFlagCommitOffset != 0 && offsets.PredatesMove(r.reader, r.topic, r.queueID, h.QueueOffset)
+	if sent && !reloaded || !lost || !suspect || h.QueueOffset <= max(firstNew, start) {
 		t.loss.accept(r)
 		return 0, false
 	}

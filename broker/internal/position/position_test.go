@@ -192,6 +192,19 @@ func TestAnUnknownPushConsumerKeepsItsBufferWhenItIsRewound(t *testing.T) {
 	require.Equal(t, "retry 2", outcome(tracker.TakeReset(1, h)))
 }
 
+func TestAPushConsumerThatReloadsItsOldOffsetIsRewoundAgain(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	tracker.MessagesLost(200, true)
+	pull := func(offset int64) string {
+		return outcome(tracker.TakeReset(1, &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset,
+			SysFlag: protocol.PullFlagSuspend | protocol.PullFlagCommitOffset, CommitOffset: offset}))
+	}
+	require.Equal(t, "moved 2", pull(4))
+	require.Equal(t, "moved 2", pull(4))
+	require.Equal(t, "served", pull(2))
+	require.Equal(t, "served", pull(4))
+}
+
 func TestWhoseCommitsALossLimits(t *testing.T) {
 	tracker, _, _ := newTracker(t)
 	tracker.deps.ReadsFromSlave = func(group string, _ int64) bool { return group == "lagging" }
