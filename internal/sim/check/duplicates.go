@@ -49,7 +49,9 @@ func (c *checker) checkCopies(m *message) {
 		case history.Proxied:
 			allowed = c.proxyRetries(m)
 		case history.Delayed:
-			allowed = c.repeats(delayLevels, m.send.Start, previous.End, this)
+			if !c.deliveredWhileActing(m, previous, this) {
+				allowed = c.repeats(delayLevels, m.send.Start, previous.End, this)
+			}
 		case history.Scheduled, history.Transactional:
 			allowed = c.repeats(forwarded, m.send.Start, previous.End, this)
 		}
@@ -57,6 +59,17 @@ func (c *checker) checkCopies(m *message) {
 			c.report(StoredTwice, this, "is stored %d times; failures excuse %d duplicates", len(copies), allowed)
 		}
 	}
+}
+
+// deliveredWhileActing reports whether m became due after its master had gone down, and was delivered long before the master
+// returned, without another fault. No window of the table covers that delivery.
+func (c *checker) deliveredWhileActing(m *message, previous, this *history.Op) bool {
+	near := slices.DeleteFunc(slices.Clone(c.failures), func(f failure) bool { return !overlaps(f.Fault, m.send.Start-aftermath, this.End) })
+	if c.Mode != history.ActingMaster || len(near) != 1 {
+		return false
+	}
+	f := near[0]
+	return (f.Effect == history.Stop || crashes(c.History, f.Fault)) && f.Start+time.Second+c.ClockSkew < m.send.DueAt() && previous.End < f.End-f.window(delayLevels)
 }
 
 // proxyRetries returns how many further replica groups have m because one did not respond to the Proxy during a fault, or

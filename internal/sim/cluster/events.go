@@ -33,6 +33,7 @@ var logEvents = []struct {
 	{plan.Elected, "this Broker is the elected master"},
 	{plan.Truncated, "truncating the commit log to remove"},
 	{plan.InSyncChanged, "the SyncStateSet has changed"},
+	{plan.InSyncDecided, "changed the SyncStateSet"},
 	{plan.Acting, "this slave becomes the acting master"},
 	{eventDiverged, "the commit logs have diverged"},
 	{eventDiverged, "the master has lost messages, or has an older copy"},

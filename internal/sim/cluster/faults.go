@@ -23,7 +23,7 @@ var injectors = map[plan.Kind]func(*fault){
 	plan.Kill: (*fault).kill, plan.Stop: (*fault).restart, plan.PowerLoss: (*fault).powerLoss, plan.CrashAll: (*fault).crashAll,
 	plan.CrashLoop: (*fault).crashLoop, plan.Pause: (*fault).pause, plan.ClockStep: (*fault).clockStep, plan.ClientCrash: (*fault).clientCrash,
 
-	plan.CrashAtWrite: (*fault).crashAtWrite, plan.StallCrash: (*fault).stallCrash, plan.SlowDisk: (*fault).slowDisk,
+	plan.CrashAtWrite: (*fault).crashAtWrite, plan.StallCrash: (*fault).stallCrash, plan.SaveCrash: (*fault).saveCrash, plan.SlowDisk: (*fault).slowDisk,
 	plan.FullDisk: (*fault).fullDisk, plan.FailedFsync: (*fault).failedFsync, plan.DamageWheel: (*fault).damageWheel,
 
 	plan.Isolate: (*fault).isolate, plan.OneWay: (*fault).oneWay, plan.StallPort: (*fault).stallPort, plan.CutSlaves: (*fault).cutSlaves,

@@ -38,8 +38,11 @@ func touches(op vfs.Op, prefix string) bool {
 
 // stallFsync blocks or slows the fsyncs of some files for d. Slow fsyncs stretch every gap between two steps of a save.
 func (f *fault) stallFsync(d time.Duration) (heal func()) {
-	prefix, until := f.someFiles(), time.Now().Add(d)
-	each := min(d, plan.Pick(f.rand, d, d, 50*time.Millisecond, 400*time.Millisecond))
+	return f.slowFsync(f.someFiles(), min(d, plan.Pick(f.rand, d, d, 50*time.Millisecond, 400*time.Millisecond)), d)
+}
+
+func (f *fault) slowFsync(prefix string, each, d time.Duration) (heal func()) {
+	until := time.Now().Add(d)
 	end := f.host.record(history.DiskFault, fmt.Sprintf("fsync takes %v for %s*", each, prefix))
 	remove := f.host.addDiskFault(func(op vfs.Op) error {
 		if (op.Syncs() || op.Kind == opSynced) && touches(op, prefix) {
@@ -66,6 +69,34 @@ func (f *fault) stallCrash() {
 		f.host.crash(history.PowerLoss, "")
 		f.reboot()
 	}
+}
+
+// saveCrash shows whether a file can refer to records that the commit log has not fsynced.
+func (f *fault) saveCrash() {
+	if f.host.group == nil {
+		f.host = f.group.master
+	}
+	heal := f.slowFsync(f.commitLogDir(f.host), plan.Pick[time.Duration](f.rand, 100, 400, 900)*time.Millisecond, diskOpTimeout)
+	saved, left := make(chan struct{}), 1+f.rand.IntN(8)
+	remove := f.host.addDiskFault(func(op vfs.Op) error {
+		if op.Kind == opSynced && strings.HasPrefix(op.Name, storeDir+"/config") {
+			if left--; left == 0 {
+				close(saved)
+			}
+		}
+		return nil
+	})
+	f.unlocked(func() {
+		select {
+		case <-saved:
+		case <-time.After(diskOpTimeout):
+		}
+	})
+	f.sleep(2 * (minFsync + time.Duration(f.plan.FsyncUs)*time.Microsecond)) // the rename becomes durable
+	remove()
+	heal()
+	f.host.crash(history.PowerLoss, "after a save")
+	f.host.downFor(f.duration)
 }
 
 func (f *fault) crashAtWrite() {

@@ -69,7 +69,10 @@ func (f *fault) stallReplication() (heal func()) {
 	case history.Elected:
 		ports = append(ports, f.group.raftPort)
 	}
-	port, direction := plan.Pick(f.rand, ports...), plan.Pick(f.rand, "from", "from", "to")
+	return f.stallTraffic(plan.Pick(f.rand, ports...), plan.Pick(f.rand, "from", "from", "to"))
+}
+
+func (f *fault) stallTraffic(port uint16, direction string) (heal func()) {
 	return f.host.block(fmt.Sprintf("replication traffic %s port %d hangs", direction, port), func(from, to netip.AddrPort) bool {
 		if direction == "to" {
 			from, to = to, from
@@ -98,7 +101,11 @@ func (f *fault) crashAheadOfSlaves(lag time.Duration) *host {
 func (f *fault) failoverLoop() {
 	g := f.group
 	f.host = f.anySlave()
-	defer f.stallReplication()()
+	if f.plan.Mode == history.DLedger || f.oneIn(4) {
+		defer f.stallReplication()()
+	} else {
+		defer f.stallTraffic(haPort, "from")()
+	}
 	for range 2 + f.rand.IntN(3) {
 		f.sleep(f.delay(300, 1900))
 		master, epochs := g.master, len(g.epochs)
@@ -108,19 +115,19 @@ func (f *fault) failoverLoop() {
 	}
 }
 
-// rejoinCut lets a master's change of the SyncStateSet reach the controllers or voters, but not their responses the master.
+// rejoinCut leaves a master without the response to a change of the SyncStateSet.
 func (f *fault) rejoinCut() {
 	slave := f.anySlave()
 	f.takeDown(slave)
 	slave.downFor(3*time.Second + f.delay(3000))
-	f.awaitEvent(plan.SlaveConnected, eventTimeout)
-	master := f.group.master
-	defer master.block("the controllers and voters seem silent", func(from, to netip.AddrPort) bool {
-		return to.Addr() == master.ip && (from.Port() == controllerPort || from.Port() == f.group.raftPort)
-	})()
-	f.sleep(f.delay(500, 3000))
-	f.duration += 10 * time.Second // a controller then takes the master for dead
-	f.healLater(master.cutOff("all servers", isServer))
+	if f.plan.Mode == history.Controller {
+		f.awaitEvent(plan.InSyncDecided, eventTimeout)
+		f.duration += 10 * time.Second // the controller then takes the master for dead
+	} else {
+		f.awaitEvent(plan.SlaveConnected, eventTimeout)
+		f.sleep(f.delay(200)) // the master checks the set every 100 ms
+	}
+	f.healLater(f.group.master.cutOff("all servers", isServer))
 }
 
 func (f *fault) reset() {

@@ -34,6 +34,7 @@ const (
 	CrashAtWrite Kind = "crash-at-write" // before the nth disk operation
 	CrashLoop    Kind = "crash-loop"     // several crashes, each during or soon after the start
 	StallCrash   Kind = "stall-crash"    // fsync hangs for some files, and then the power fails
+	SaveCrash    Kind = "save-crash"     // the commit log's fsync is slow, and the power fails just after a metadata file is saved
 	LagCrash     Kind = "lag-crash"      // replication of messages or metadata hangs, and then the host crashes
 	FailoverLoop Kind = "failover-loop"  // several masters crash soon after their election, while one replica lags
 	RejoinCut    Kind = "rejoin-cut"     // a master is cut off while it adds a slave to the SyncStateSet
@@ -67,7 +68,7 @@ const (
 var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, LoseHost}
 
 // Kinds are all kinds.
-var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, LagCrash, FailoverLoop, RejoinCut,
+var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, SaveCrash, LagCrash, FailoverLoop, RejoinCut,
 	Pause, Isolate, OneWay, StallPort, CutSlaves, Reset, SlowDisk, FullDisk, FailedFsync, DamageWheel, ClockStep, Elect, ClientCrash}, exclusiveKinds...)
 
 // Exclusive reports whether the fault starts only when the others have ended and all replicas are in sync, as the
@@ -119,6 +120,7 @@ const (
 	Elected        Event = "election"
 	Truncated      Event = "truncation"
 	InSyncChanged  Event = "sync-state-set"
+	InSyncDecided  Event = "controller-sync-state-set"
 	Acting         Event = "acting-master"
 )
 
@@ -129,6 +131,8 @@ func triggers(mode history.Mode) []Event {
 		return events
 	case mode == history.ActingMaster:
 		events = append(events, Acting)
+	case mode == history.Controller:
+		events = append(events, Elected, Truncated, InSyncChanged, InSyncDecided)
 	case mode.FailsOver():
 		events = append(events, Elected, Truncated, InSyncChanged)
 	}

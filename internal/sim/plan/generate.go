@@ -147,7 +147,7 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 	}
 	if len(o.Kinds) == 0 { // every plan restarts servers, because most bugs show only in recovery
 		kinds = append(subset(r, kinds, 1+r.IntN(7)), Pick(r, Kill, Stop, PowerLoss, CrashAtWrite))
-		compound := []Kind{StallCrash, LagCrash, CrashAll, Promote, MinorityDown, FailoverLoop, RejoinCut}
+		compound := []Kind{StallCrash, SaveCrash, LagCrash, CrashAll, Promote, MinorityDown, FailoverLoop, RejoinCut}
 		kinds = append(kinds, subset(r, slices.DeleteFunc(compound, func(k Kind) bool { return !k.appliesTo(*p) }), 2)...)
 	}
 	var last []Fault

@@ -20,6 +20,7 @@ func popLatest(l *load) {
 		if !c.call(c.master(q.Broker), groupRequest(group, manyRetries, nil)).ok() {
 			return
 		}
+		c.sleep(c.upTo(3 * time.Second)) // a fault can then keep only the start offset from being saved
 		// With its own tag, the group's first pop returns nothing, and so leaves no checkpoint in the commit log.
 		tag := pick(c.random, "", group, group)
 		missing := map[string]bool{}
@@ -48,6 +49,5 @@ func popLatest(l *load) {
 				popOnce()
 			}
 		}()
-		c.sleep(c.upTo(3 * time.Second))
 	})
 }
