@@ -49,11 +49,15 @@ func (s *Service) popOnce(c *remoting.Call, h *protocol.PopHeader) (*protocol.Po
 	if err != nil {
 		return &protocol.PopResult{}, err
 	}
+	if err := s.saveStarts(h); err != nil { // after an earlier failure, so that no more messages become invisible in vain
+		return &protocol.PopResult{}, err
+	}
 	req := s.newRequest(h, match)
 	req.readAll(topic)
 	s.Offsets.SetPopsBefore(s.logEnd)
-	if err := s.Positions.SaveStarts(h.ConsumerGroup, h.Topic); err != nil && req.body.bytes == 0 {
-		return &protocol.PopResult{}, protocol.Errorf(protocol.SystemError, "failed to save the start offset of the consumer group: %v", err)
+	if err := s.saveStarts(h); err != nil {
+		req.body.Release()
+		return &protocol.PopResult{}, err
 	}
 	if req.err != nil && req.body.bytes == 0 {
 		return &protocol.PopResult{}, s.PutError(req.err)
@@ -73,6 +77,15 @@ func (s *Service) popOnce(c *remoting.Call, h *protocol.PopHeader) (*protocol.Po
 	}
 	c.SetStatus(code, "NO_MESSAGE_IN_QUEUE")
 	return result, nil
+}
+
+// saveStarts fails if a failover may undo the group's start. Even a response with messages would then be wrong: the
+// application takes it as the promise of all later ones.
+func (s *Service) saveStarts(h *protocol.PopHeader) error {
+	if err := s.Positions.SaveStarts(h.ConsumerGroup, h.Topic); err != nil {
+		return protocol.Errorf(protocol.SystemError, "failed to save the start offset of the consumer group: %v", err)
+	}
+	return nil
 }
 
 // parkPop parks a call until a message arrives for its group, then runs retry. A message wakes one pop per group, and
