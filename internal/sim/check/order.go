@@ -5,6 +5,7 @@
 package check
 
 import (
+	"slices"
 	"time"
 
 	"rocketd/internal/sim/history"
@@ -47,17 +48,19 @@ func (c *checker) checkPair(group string, a, b *message) {
 	}
 	isAck := func(op *history.Op) bool { return op.Kind == history.Ack && op.Group == group }
 	first, second := a.first(isAck), b.first(isAck)
-	if first != nil && second != nil && second.Start < first.Start && (first.Client == second.Client || !c.mayLoseLockAndOffset(second)) {
+	if first != nil && second != nil && second.Start < first.Start && (first.Client == second.Client || !c.mayLoseLockAndOffset(second, a.send)) {
 		c.report(Order, first, "was processed by group %s after the later message %s", group, second.Subject)
 	}
 }
 
-// mayLoseLockAndOffset reports whether the consumer of ack relied on a lock and an offset that were both allowed to be undone.
-// It then runs ahead of a second consumer of the queue.
-func (c *checker) mayLoseLockAndOffset(ack *history.Op) bool {
+// mayLoseLockAndOffset reports whether the consumer of ack relied on a lock and an offset that a failure was allowed to undo
+// before the skipped message was sent. That consumer then runs ahead of a second one.
+func (c *checker) mayLoseLockAndOffset(ack, skipped *history.Op) bool {
 	return c.byKind[history.Lock].has(func(lock *history.Op) bool {
-		return lock.Client == ack.Client && lock.Queue == ack.Queue && lock.Start < ack.Start && ack.Start < lock.Start+lock.Lease &&
-			c.mayLose(progress, lock) && c.mayLose(unconfirmed, lock)
+		return lock.Client == ack.Client && lock.Queue == ack.Queue && ack.Start < lock.Start+lock.Lease &&
+			slices.ContainsFunc(c.failures, func(f failure) bool {
+				return f.allowance[unconfirmed] > 0 && f.Broker == lock.Queue.Broker && lock.Start <= f.Start && f.Start <= skipped.End && lock.End >= c.horizon(f, progress)
+			})
 	})
 }
 
