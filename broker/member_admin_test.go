@@ -212,3 +212,16 @@ func TestAFormerMasterRestoresATopicWhoseDeletionWasUndone(t *testing.T) {
 		require.Regexp(t, "(?s)<before>.*<after>.*<last>", pulled)
 	})
 }
+
+func TestAPartitionedMasterDeliversNothingToANewPopGroup(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		master := g.members[0]
+		g.mustAdmin(master, protocol.UpdateBrokerConfig, "", "initPopOffsetByCheckMsgInMem=false")
+		g.mustAdmin(master, protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+		require.NoError(t, g.send(master, "<last>"))
+		g.partition(master)
+		_, err := g.admin(master, protocol.PopMessage, popFields("T", "initMode=1"), "")
+		require.ErrorContains(t, err, "failed to save the start offset")
+	})
+}

@@ -1,78 +1,80 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// queuerestore.go: rebuilds the consume queues of a topic whose deletion a failover has undone. Java has no equivalent.
+// queuerestore.go: restores a slave's consume queue after a failover has undone the deletion of its topic. The entries come
+// from the master, because a scan of the commit log would take time in proportion to all topics. Java has no equivalent.
 
 package store
 
 import (
-	"context"
 	"errors"
 
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
-// RestoreQueues durably rebuilds the queues of a topic that have an entry in ends, which holds the master's QueueEnds. It
-// reads the whole commit log of a slave, and must not run during AppendRaw. After an error the queues may be incomplete.
-func (s *Store) RestoreQueues(ctx context.Context, topic string, ends map[int32]int64) error {
-	restored := func(q *queue) bool { return ends[q.id] > 0 }
-	if err := s.deleteQueues(topic, restored); err != nil {
+// RestoreQueue durably replaces a slave's queue with the master's entries in [first, end), whose records must not be beyond
+// the commit log. fetch returns at least one entry from an offset on. It must not run during AppendRaw, and an error can
+// leave the queue incomplete.
+func (s *Store) RestoreQueue(topic string, id int32, first, end int64, fetch func(offset int64) ([]QueueUnit, error)) error {
+	if err := s.deleteQueues(topic, func(q *queue) bool { return q.id == id }); err != nil {
 		return err
 	}
-	s.log.mu.Lock()
-	end := s.log.parsed
-	s.log.mu.Unlock()
-	err := vfs.Guard(func() error {
-		return s.walk(s.log.minOffset(), end, func(v *message.View) error {
-			if err := ctx.Err(); err != nil || unsafeString(v.Topic) != topic || ends[v.QueueID] == 0 {
+	for offset := first; offset < end; {
+		units, err := fetch(offset)
+		if err != nil {
+			return err
+		}
+		for _, unit := range units[:min(int64(len(units)), end-offset)] {
+			if err := s.restoreEntry(topic, id, offset, unit); err != nil {
 				return err
 			}
-			return s.restoreEntry(v)
-		})
-	})
-	if err == nil {
-		err = s.syncRestored(topic)
+			offset++
+		}
+		if err := s.dispatchAll(); err != nil {
+			return err
+		}
 	}
-	if err != nil {
+	if err := s.syncRestored(topic, id); err != nil {
 		return err
 	}
-	return s.ExtendQueues(map[string]map[int32]int64{topic: ends}) // for the queues whose records have all expired
+	return s.ExtendQueues(map[string]map[int32]int64{topic: {id: end}}) // in case that all its records have expired
 }
 
-func (s *Store) restoreEntry(v *message.View) error {
-	if s.tailEntries.Load() >= int64(s.config().QueueTailMaxUnits) {
-		if err := s.awaitTail(); err != nil {
-			return err
+func (s *Store) restoreEntry(topic string, id int32, offset int64, unit QueueUnit) error {
+	u := cqEntry{phyOffset: unit.PhyOffset, size: unit.Size, tagsCode: unit.TagsCode}
+	if isExtAddress(u.tagsCode) { // the master has lost the extension
+		if record, err := s.Record(u.phyOffset); err == nil {
+			u.tagsCode = tagsCodeOf(message.RecordProperties(record))
 		}
 	}
-	tags, _ := message.Property(unsafeString(v.Properties), message.PropTags)
-	for {
-		stale, err := func() (*queue, error) {
-			s.log.mu.Lock()
-			defer s.log.mu.Unlock()
-			return s.pushRaw(v, tags, new([]Arrival))
-		}()
-		if stale == nil {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	q := s.queues.get(topic, id)
+	if q == nil {
+		if u.isBlank() || s.removed(u) {
+			return nil
+		}
+		var err error
+		if q, err = s.queues.ensure(topic, id); err != nil {
 			return err
 		}
-		if err := s.deleteQueues(stale.topic, func(q *queue) bool { return q == stale }); err != nil {
-			return err
-		}
+		q.min.Store(offset)
+		q.resetTo(offset)
 	}
+	q.push(u)
+	q.publish()
+	s.markDirty(q, 1)
+	return nil
 }
 
-// syncRestored fsyncs the queues of a topic. Recovery would not rebuild their entries, which precede the checkpoint.
-func (s *Store) syncRestored(topic string) error {
+// syncRestored fsyncs a queue. Recovery would not rebuild its entries, which precede the checkpoint.
+func (s *Store) syncRestored(topic string, id int32) error {
 	s.dispatch.mu.Lock()
 	defer s.dispatch.mu.Unlock()
-	if err := errors.Join(s.dispatchLocked(), s.invalidateList()); err != nil { // recovery empties the queues that a valid list lacks
+	q := s.queues.get(topic, id)
+	if err := s.invalidateList(); err != nil || q == nil { // recovery empties the queues that a valid list lacks
 		return err
 	}
-	var jobs []syncJob
-	for _, q := range s.queues.topic(topic) {
-		jobs = q.files.allFiles(jobs) // the flusher may have taken dirty ones, and still wait for their fsync
-	}
-	return errors.Join(s.queues.sync(jobs), s.failed())
+	return errors.Join(s.queues.sync(q.files.allFiles(nil)), s.failed()) // the flusher may still wait for the dirty files
 }
 
 // allFiles appends a job for each file, extensions first.

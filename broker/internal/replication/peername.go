@@ -51,7 +51,7 @@ func (n *node) checkPollName(req *protocol.Command) error {
 // when the new address has responded, so that an outdated NameServer cannot interrupt the replication.
 func (s *slave) leaveFormerMaster() (left bool) {
 	checked := s.checkedAddr.Load()
-	if checked == nil || *checked == s.masterAddr() {
+	if (checked == nil || *checked == s.masterAddr()) && !s.tombstonesUnchecked.Load() {
 		return false
 	}
 	if conn := s.haConn.Load(); conn != nil {

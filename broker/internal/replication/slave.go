@@ -29,6 +29,8 @@ type slave struct {
 
 	haConn      atomic.Pointer[net.Conn] // the latest HA connection
 	checkedAddr atomic.Pointer[string]   // the static master's address for requests when haConn was opened
+	// tombstonesUnchecked says that haConn was opened before that address was known, and so without restoreUndeletedTopics.
+	tombstonesUnchecked atomic.Bool
 
 	mode           modeState
 	membersChanged notify.Signal // signalled when a NameServer reports a change in the replica group

@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // undelete.go: a failover or promotion undoes a topic deletion that has not reached the new master. A replica that has
-// applied it rebuilds the topic's queues before it replicates from that master; otherwise the next failover would lose their
+// applied it restores the topic's queues before it replicates from that master; otherwise the next failover would lose their
 // messages. Deviation: LEDGER.md, topic-removed.
 
 package replication
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
+	"rocketd/store"
 )
 
 // restoreUndeletedTopics runs before each HA connection.
 func (s *slave) restoreUndeletedTopics(ctx context.Context) error {
 	own := maps.Clone(s.Topics.Removed())
-	if len(own) == 0 || s.masterAddr() == "" {
+	postponed := len(own) > 0 && s.masterAddr() == "" // with haMasterAddress; see leaveFormerMaster
+	if s.tombstonesUnchecked.Store(postponed); len(own) == 0 || postponed {
 		return nil
 	}
 	req := protocol.NewRequest(protocol.GetAllTopicConfig, &protocol.TopicConfigTableHeader{TopicSeq: new(int32(0)), MaxTopicNum: new(int32(1))})
@@ -28,14 +32,14 @@ func (s *slave) restoreUndeletedTopics(ctx context.Context) error {
 		return unlessUnsupported(err)
 	}
 	maps.DeleteFunc(own, func(topic string, end int64) bool { return end <= master.RemovedTopics[topic] })
-	if len(own) == 0 {
+	if len(own) == 0 || master.MappingDataVersion.TimestampMs == 0 { // Java 4 may not respond to the next request
 		return nil
 	}
 	// A missing tombstone alone proves nothing: the master drops those that precede its commit log, and Java has none.
-	queues, err := s.masterQueuesBefore(ctx, s.maxOffset())
+	ends, err := s.masterQueuesBefore(ctx, s.maxOffset())
 	for _, topic := range slices.Sorted(maps.Keys(own)) {
-		if err == nil && queues[topic] != nil {
-			err = s.restoreTopic(ctx, topic, own[topic], master.RemovedTopics[topic])
+		if err == nil && ends[topic] != nil {
+			err = s.restoreTopic(ctx, topic, ends[topic], own[topic], master.RemovedTopics[topic])
 		}
 	}
 	return err
@@ -43,7 +47,7 @@ func (s *slave) restoreUndeletedTopics(ctx context.Context) error {
 
 // restoreTopic restores the queues that have messages before deletedAt on the master. It replaces the tombstone last, so that
 // it runs again after a crash.
-func (s *slave) restoreTopic(ctx context.Context, topic string, deletedAt, masterDeletedAt int64) error {
+func (s *slave) restoreTopic(ctx context.Context, topic string, ends map[int32]int64, deletedAt, masterDeletedAt int64) error {
 	queues, err := s.masterQueuesBefore(ctx, min(deletedAt, s.maxOffset()))
 	if err != nil || queues[topic] == nil {
 		return err
@@ -53,14 +57,43 @@ func (s *slave) restoreTopic(ctx context.Context, topic string, deletedAt, maste
 	if err := unlessUnsupported(s.callJSON(ctx, s.masterAddr(), req, &cfg)); err != nil {
 		return err
 	}
-	s.Log.Warn().Str("topic", topic).Msg("the deletion of a topic has not reached the new master; rebuilding its consume queues from the commit log")
-	if err = s.store.RestoreQueues(ctx, topic, queues[topic]); err == nil && cfg != nil {
-		err = s.Topics.Put(cfg)
+	s.Log.Warn().Str("topic", topic).Msg("the deletion of a topic has not reached the new master; restoring its consume queues")
+	for _, id := range slices.Sorted(maps.Keys(queues[topic])) {
+		if err := s.restoreQueue(ctx, topic, id, ends[id]); err != nil {
+			return fmt.Errorf("failed to restore queue %d of the topic %s: %w", id, topic, err)
+		}
 	}
+	if cfg != nil {
+		if err := s.Topics.Put(cfg); err != nil {
+			return err
+		}
+	}
+	return s.Topics.Remove(topic, s.store.Marks().Min, masterDeletedAt)
+}
+
+func (s *slave) restoreQueue(ctx context.Context, topic string, id int32, end int64) error {
+	query := func(offset int64, count int32) (page protocol.ConsumeQueueUnits, err error) {
+		body, err := s.fetch(ctx, s.masterAddr(), protocol.NewRequest(protocol.QueryConsumeQueue,
+			&protocol.ConsumeQueueHeader{Topic: topic, QueueID: id, Index: offset, Count: count}))
+		if page.MinQueueIndex = end; len(body) > 0 { // there is none if the entry has expired
+			err = fastjson.Unmarshal(body, &page)
+		}
+		return page, err
+	}
+	last, err := query(end-1, 1)
 	if err != nil {
 		return err
 	}
-	return s.Topics.Remove(topic, s.store.Marks().Min, masterDeletedAt)
+	return s.store.RestoreQueue(topic, id, last.MinQueueIndex, end, func(offset int64) (units []store.QueueUnit, err error) {
+		page, err := query(offset, math.MaxInt32)
+		for _, u := range page.QueueData {
+			units = append(units, store.QueueUnit{PhyOffset: u.PhysicOffset, Size: u.PhysicSize, TagsCode: u.TagsCode})
+		}
+		if err == nil && units == nil {
+			err = fmt.Errorf("the master no longer has offset %d", offset)
+		}
+		return units, err
+	})
 }
 
 // masterQueuesBefore returns the max offsets that the master's queues had at a commit log offset. It returns none if this
