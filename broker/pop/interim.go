@@ -32,8 +32,10 @@ const keepDoneMs = 60_000
 type Interim struct {
 	*table.Kept
 
-	giving     chan struct{} // a semaphore, held while GiveBack runs
-	queuesRead atomic.Bool   // the acting master has taken all records from the revive queues
+	giving chan struct{} // a semaphore, held while GiveBack runs
+	// queuesRead says that the acting master has taken all records from the revive queues, and all that were overdue from its
+	// timer. The master may have those in a part of its revive queues that this slave gets later.
+	queuesRead atomic.Bool
 
 	mu      sync.Mutex
 	entries map[ID]*interimEntry

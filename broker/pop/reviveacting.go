@@ -18,6 +18,7 @@ const interimRetryDelay = 10 * time.Second
 // RunActing redelivers unacknowledged popped messages on a slave that is acting master, until ctx ends.
 func (s *Service) RunActing(ctx context.Context, n *Interim) error {
 	defer n.queuesRead.Store(false)
+	startMs := s.Clock.Now().UnixMilli()
 	return s.loop(ctx, func(pastMs int64) {
 		for id := range s.queues {
 			if err := s.takeOver(int32(id), n); err != nil {
@@ -25,7 +26,7 @@ func (s *Service) RunActing(ctx context.Context, n *Interim) error {
 				return
 			}
 		}
-		n.queuesRead.Store(true)
+		n.queuesRead.Store(pastMs >= startMs)
 		for _, c := range n.due(pastMs, s.Clock.Now().UnixMilli()) {
 			if ctx.Err() != nil {
 				return

@@ -64,6 +64,25 @@ func TestAnActingMasterKeepsTheAcksOfACheckpointThatItMayReadAgain(t *testing.T)
 	require.False(t, buffer.Holds())
 }
 
+// The slave replicates the master's copy of the checkpoint only between two turns as acting master.
+func TestAnActingMasterKeepsTheAcksOfAnOverdueCheckpoint(t *testing.T) {
+	p, buffer := newAckedPop(t), NewInterim(new(table.File))
+	act := func(ctx context.Context) error { return p.RunActing(ctx, buffer) }
+	p.PastMs = func() int64 { return 0 }
+	ctx, cancel := context.WithCancel(t.Context())
+	p.Every = func() time.Duration { // after the first round
+		require.NoError(t, buffer.Take(p.ck, 0, ""))
+		require.NoError(t, buffer.Take(p.ack, 0, ""))
+		cancel()
+		return time.Second
+	}
+	require.NoError(t, act(ctx))
+
+	p.log.records, p.PastMs = []*message.Message{p.ck}, func() int64 { return math.MaxInt64 }
+	p.oneRound(t, act)
+	require.Zero(t, p.redelivered)
+}
+
 func TestACheckpointThatASlaveReturnsLateIsNotRedelivered(t *testing.T) {
 	p := newAckedPop(t)
 	p.Clock = clockwork.NewFakeClockAt(time.UnixMilli(-10_000)) // the slave's clock is ahead
