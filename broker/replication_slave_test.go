@@ -584,3 +584,24 @@ func TestASlaveDoesNotRewindConsumers(t *testing.T) {
 	code, next := pull(3, "sysFlag=6 suspendTimeoutMillis=5000")
 	require.Equal(t, []any{protocol.PullNotFound, "3"}, []any{code, next}, "it has waited")
 }
+
+func TestAFormerMasterThatEndsInAFillerGetsTheMessagesInItsPlace(t *testing.T) {
+	p := newPair(t, func(c *Config) { c.CommitLogFileSize = 4096 })
+	send := func(body string) { p.mustCall(protocol.SendMessage, sendFields("T", ""), body) }
+	large := strings.Repeat("x", 2500)
+	send(large)
+	p.awaitCaughtUp()
+	p.stop(p.slave)
+	send(large)
+	require.NoError(t, p.master.store.TruncateTo(4096)) // as after a power loss that kept only the filler
+	p.promote()
+	send("small")
+	send(large)
+	p.slaveDisk = p.masterDisk
+	p.startSlave()
+	p.awaitCaughtUp()
+	at, _, _, _ := p.master.store.TagsCodeAt("T", 0, 1)
+	m, err := p.slave.store.Message(at)
+	require.NoError(t, err)
+	require.Equal(t, "small", string(m.Body))
+}

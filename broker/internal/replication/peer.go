@@ -155,6 +155,15 @@ func (n *node) hasRecord(ctx context.Context, addr string, record []byte, phyOff
 	return err == nil && bytes.Equal(record, theirs), nil
 }
 
+// dropFiller truncates the commit log to its last record, so that a filler after it is replicated again. A master that
+// never got that filler may have stored smaller messages in its place. An in-sync Raft voter has compared its epochs instead.
+func (n *node) dropFiller(recordEnd int64) error {
+	if recordEnd >= n.maxOffset() || n.isRaftGroup() && slices.Contains(n.epoch.state.InSync, n.epoch.self) {
+		return nil
+	}
+	return n.store.TruncateTo(recordEnd)
+}
+
 // checkCommitLog verifies that the local commit log is writable and can be continued from the Broker at addr. It
 // returns the offset at which an empty commit log starts to replicate. addr is empty for a master known only by
 // haMasterAddress, which cannot be checked. On failure, onMaxOffset (optional) receives the other Broker's max offset.
@@ -176,8 +185,10 @@ func (n *node) checkCommitLog(ctx context.Context, addr string, onMaxOffset func
 		return 0, err
 	}
 	if last != nil {
-		if has, err := n.hasRecord(ctx, addr, last, at); has || err != nil {
+		if has, err := n.hasRecord(ctx, addr, last, at); err != nil {
 			return 0, err
+		} else if has {
+			return 0, n.dropFiller(at + int64(len(last)))
 		}
 	}
 	begin, end, err := n.fetchLogRange(ctx, addr)
