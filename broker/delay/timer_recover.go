@@ -198,13 +198,11 @@ func (t *Timer) checkPrecision() error {
 		"and change it once they are delivered", t.precisionMs, storedMs)
 }
 
-// rewrite writes again all timer log and wheel data that may not have reached the disk.
+// rewrite writes again all timer log and wheel data that may not have reached the disk. It does so even without new entries:
+// after a failed fsync of the zeroed tail or of delivered slots, later writes to their pages may not reach the disk either.
 func (t *Timer) rewrite(checkpointValid bool, tail int64) error {
 	from := min(t.unsavedPos, tail)
-	if checkpointValid && from == tail {
-		return nil
-	}
-	t.dirty = true
+	t.dirty = t.dirty || !checkpointValid || from < tail
 	return errors.Join(t.entries.rewrite(from), t.wheel.rewrite())
 }
 

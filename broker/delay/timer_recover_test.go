@@ -4,10 +4,14 @@ package delay
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -236,4 +240,49 @@ type topicRecorder struct {
 func (r *topicRecorder) Put(m *message.Message) (store.Receipt, error) {
 	r.topics = append(r.topics, m.Topic)
 	return store.Receipt{}, nil
+}
+
+func TestMessagesAfterAFailedFsyncWithoutNewEntriesSurviveAPowerLoss(t *testing.T) {
+	for _, failing := range []string{"/store/timerlog/", "/store/timerwheel"} {
+		t.Run(failing, func(t *testing.T) {
+			disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
+			require.NoError(t, disk.MkdirAll("/store"))
+			require.NoError(t, disk.SyncDir("/"))
+			run := func(disk vfs.FS, elapse time.Duration) error {
+				timer := newTestTimer(disk, q, clock)
+				err := timer.Open()
+				for i := 0; i < 2 && err == nil; i++ { // the first save replaces the wheel's file
+					timer.dirty = true
+					if _, err = timer.work(t.Context()); err == nil {
+						err = timer.save(t.Context())
+					}
+					clock.Advance(elapse)
+				}
+				return errors.Join(err, timer.Close())
+			}
+			q.send(clock.Now().Add(time.Second).UnixMilli())
+			q.send(clock.Now().Add(10 * time.Second).UnixMilli())
+			require.NoError(t, run(disk, 0))
+			disk.SetFault(func(op vfs.Op) error {
+				if op.Kind == "sync" && strings.HasPrefix(op.Name, failing) && len(q.put) == strings.Count(failing, "wheel") {
+					return syscall.EIO
+				}
+				return nil
+			})
+			require.ErrorIs(t, run(disk, 3*time.Second), syscall.EIO)
+			disk.SetFault(nil)
+			for range 8 { // the timer log then ends in another file
+				q.send(clock.Now().Add(10 * time.Second).UnixMilli())
+			}
+			require.NoError(t, run(disk, 0))
+
+			for seed := range int64(8) {
+				clear(q.put)
+				crashed, start := disk.CrashClone(rand.New(rand.NewSource(seed))), clock.Now()
+				require.NoError(t, run(crashed, time.Minute))
+				require.Subset(t, slices.Collect(maps.Keys(q.put)), strings.Fields("1 2 3 4 5 6 7 8 9"))
+				clock = clockwork.NewFakeClockAt(start)
+			}
+		})
+	}
 }

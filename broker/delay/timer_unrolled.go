@@ -90,6 +90,9 @@ func (l *unrolledList) add(messages []unrolledMessage) error {
 		return err
 	}
 	if _, err = f.WriteAt(records, l.size); err == nil {
+		err = f.Renew(l.size, int64(len(records)), "") // an earlier fsync of this page may have failed
+	}
+	if err == nil {
 		err = errors.Join(f.Sync(), l.fs.SyncDir(path.Dir(l.name)))
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
