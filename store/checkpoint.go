@@ -29,7 +29,8 @@ type checkpoint struct {
 
 	saving sync.Mutex // serializes saves; lock before mu
 	file   vfs.File
-	saved  javaCheckpoint // current contents of the file
+	saved  javaCheckpoint  // current contents of the file
+	failed *javaCheckpoint // the contents of the last write, if it has failed
 
 	mu sync.Mutex
 	// physic (commit log), logics (consume queues) and index are store times. masterFlushed and confirm are commit log
@@ -177,6 +178,11 @@ func (c *checkpoint) onDisk() javaCheckpoint {
 func (c *checkpoint) save(fsys vfs.FS, before func(old, next javaCheckpoint) error) error {
 	c.saving.Lock()
 	defer c.saving.Unlock()
+	if c.failed != nil { // the marker has room for only two versions, and the file may have this one
+		if err := c.write(fsys, *c.failed); err != nil {
+			return err
+		}
+	}
 	c.mu.Lock()
 	next := c.bytes()
 	c.mu.Unlock()
@@ -188,19 +194,21 @@ func (c *checkpoint) save(fsys vfs.FS, before func(old, next javaCheckpoint) err
 
 // write durably replaces the file's contents with next. The caller holds c.saving.
 func (c *checkpoint) write(fsys vfs.FS, next javaCheckpoint) error {
-	if c.file != nil && next == c.saved {
+	if c.file != nil && next == c.saved && c.failed == nil {
 		return nil
 	}
 	if err := c.open(fsys); err != nil {
 		return err
 	}
-	if _, err := c.file.WriteAt(next[:], 0); err != nil {
+	_, err := c.file.WriteAt(next[:], 0)
+	if err == nil {
+		err = c.file.Sync()
+	}
+	if err != nil {
+		c.failed = new(next)
 		return err
 	}
-	if err := c.file.Sync(); err != nil {
-		return err
-	}
-	c.saved = next
+	c.saved, c.failed = next, nil
 	return nil
 }
 

@@ -69,7 +69,11 @@ func (m *markerState) matchesCheckpoint(java javaCheckpoint) bool {
 	if m.oldFormat {
 		n = oldCheckpointBytes
 	}
-	return bytes.Equal(m.checkpoints[0][:n], java[:n]) || bytes.Equal(m.checkpoints[1][:n], java[:n])
+	written := 0 // a write that has failed may have replaced only the start
+	for written < n && java[written] == m.checkpoints[1][written] {
+		written++
+	}
+	return bytes.Equal(m.checkpoints[0][written:n], java[written:n])
 }
 
 func (m *markerState) bytes() []byte {

@@ -164,3 +164,25 @@ func TestAPowerLossAfterAKillDuringACheckpointIsNotTakenForJava(t *testing.T) {
 		require.False(t, rebooted.UsedByJava(), "seed %d", seed)
 	}
 }
+
+func TestAFailedCheckpointWriteIsNotTakenForJava(t *testing.T) {
+	disk, cfg := vfs.NewMem(), smallConfig("/store")
+	deps := newDeps(disk)
+	s, err := Open(cfg, deps)
+	require.NoError(t, err)
+	defer s.release()
+	disk.SetFault(func(op vfs.Op) error {
+		if op.Name == "/store/checkpoint" {
+			return vfs.FullDisk(op)
+		}
+		return nil
+	})
+	for ms := int64(1); ms <= 2; ms++ {
+		mustPut(t, s, newMessage("T", 0, "m"))
+		s.checkpoint.setLogics(ms, 1, ms)
+		require.Error(t, s.saveCheckpoint())
+		killed := newStore(t, disk.Clone(), cfg)
+		require.False(t, killed.UsedByJava())
+		killed.release()
+	}
+}
