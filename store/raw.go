@@ -46,17 +46,22 @@ func (s *Store) LastRecord() (record []byte, phyOffset int64, err error) {
 	if end <= l.minOffset() {
 		return nil, 0, nil
 	}
-	from := s.checkpoint.queued()
-	if from <= l.minOffset() || from >= end || end-from > l.fileSize { // light queues hold the checkpoint back
-		from = max(end-1-(end-1)%l.fileSize, l.minOffset())
-	}
-	err = vfs.Guard(func() error {
-		return s.walk(from, end, func(v *message.View) error {
-			phyOffset = v.PhyOffset
-			return nil
+	phyOffset = -1
+	search := func(from int64) error {
+		return vfs.Guard(func() error {
+			return s.walk(from, end, func(v *message.View) error {
+				phyOffset = v.PhyOffset
+				return nil
+			})
 		})
-	})
-	if err != nil {
+	}
+	if from := s.checkpoint.queued(); from > l.minOffset() && from < end && end-from <= l.fileSize { // light queues hold it back
+		err = search(from)
+	}
+	if err == nil && phyOffset < 0 { // on a slave, the checkpoint can point to a filler
+		err = search(max(end-1-(end-1)%l.fileSize, l.minOffset()))
+	}
+	if err != nil || phyOffset < 0 {
 		return nil, 0, err
 	}
 	record, err = s.Record(phyOffset)

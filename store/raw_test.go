@@ -204,3 +204,26 @@ func TestReplicaCrashesWithAPartialRecord(t *testing.T) {
 	verify(newStore(t, killed, smallConfig("/store")))
 	verify(newStoreAfter(t, lost, smallConfig("/store"), "a power loss"))
 }
+
+func TestLastRecordOfAReplicaWhoseCheckpointPointsToAFiller(t *testing.T) {
+	cfg := smallConfig("/store")
+	master, replica := newStore(t, vfs.NewMem(), cfg), newStore(t, vfs.NewMem(), cfg)
+	var last Receipt
+	for next := last; next.EndOffset < cfg.CommitLogFileSize; next = mustPut(t, master, newMessage("T", 0, "m")) {
+		last = next
+	}
+	segment := make([]byte, cfg.CommitLogFileSize)
+	_, err := master.ReadRaw(0, segment)
+	require.NoError(t, err)
+	for _, part := range [][]byte{segment[:last.EndOffset], segment[last.EndOffset:]} {
+		require.NoError(t, replica.AppendRaw(replica.Marks().Appended, part))
+		require.NoError(t, replica.dispatchAll())
+	}
+	require.NoError(t, replica.flushQueues(0))
+	require.Equal(t, last.EndOffset, replica.checkpoint.queued())
+	_, at, err := replica.LastRecord()
+	require.NoError(t, err)
+	require.Equal(t, last.PhyOffset, at)
+	require.NoError(t, master.Close())
+	require.NoError(t, replica.Close())
+}
