@@ -22,6 +22,9 @@ const maxOverdueMs = 7 * 24 * 60 * 60 * 1000
 // maxCheckpointAheadMs is how far ahead of the system clock a checkpoint may be before it is considered corrupt.
 const maxCheckpointAheadMs = 20 * 365 * 24 * 60 * 60 * 1000
 
+// maxPageBytes is the largest page size of the supported platforms.
+const maxPageBytes = 64 << 10
+
 // Open recovers the timer after a shutdown or crash of rocketd or the Java Broker. The wheel may be newer than the
 // checkpoint, but only points to timer log entries that were durable when it was written. Entries after the checkpoint
 // are added to the wheel again. Messages without an entry are read from the timer queue again; without a timer log that
@@ -201,9 +204,12 @@ func (t *Timer) checkPrecision() error {
 // rewrite writes again all timer log and wheel data that may not have reached the disk. It does so even without new entries:
 // after a failed fsync of the zeroed tail or of delivered slots, later writes to their pages may not reach the disk either.
 func (t *Timer) rewrite(checkpointValid bool, tail int64) error {
-	from := min(t.unsavedPos, tail)
-	t.dirty = t.dirty || !checkpointValid || from < tail
-	return errors.Join(t.entries.rewrite(from), t.wheel.rewrite())
+	from := min(t.saved.logPos, tail)
+	if checkpointValid && from == tail {
+		return errors.Join(t.entries.rewrite(tail, tail+maxPageBytes), t.wheel.rewrite())
+	}
+	t.dirty = true
+	return errors.Join(t.entries.rewrite(from, t.entries.end()), t.wheel.rewrite())
 }
 
 // replayEntry adds an entry to the wheel if its message may be undelivered: the entry was written after the checkpoint,

@@ -390,17 +390,17 @@ func (l *timerLog) truncate(tail int64) error {
 	return nil
 }
 
-// rewrite writes the files again from position from on (vfs.File.Renew); earlier data is known to be durable. After a
+// rewrite writes the files again between two positions (vfs.File.Renew); earlier data is known to be durable. After a
 // kill or a failed fsync, data can be readable from the page cache and still never reach the disk.
-func (l *timerLog) rewrite(from int64) error {
+func (l *timerLog) rewrite(from, to int64) error {
 	for _, base := range l.bases {
-		if base+l.fileSize <= from {
+		if base+l.fileSize <= from || base >= to {
 			continue
 		}
 		f, err := l.file(base)
 		if err == nil {
 			// no backup copy is needed: lost entries are rebuilt from the timer queue
-			err = f.Renew(max(from-base, 0), l.fileSize, "")
+			err = f.Renew(max(from-base, 0), to-max(from, base), "")
 		}
 		if err != nil {
 			return err

@@ -127,7 +127,7 @@ func TestTimerLogRewriteAfterFailedFsync(t *testing.T) {
 	require.NoError(t, l.close())
 	l, err := openTimerLog(disk, "/store/timerlog", 1000)
 	require.NoError(t, err)
-	require.NoError(t, l.rewrite(0))
+	require.NoError(t, l.rewrite(0, l.end()))
 	require.NoError(t, syncFrom(l, 0))
 	for seed := range int64(20) {
 		l, err := openTimerLog(disk.CrashClone(rand.New(rand.NewSource(seed))), "/store/timerlog", 1000)
