@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rocketd/broker/election"
 	"rocketd/broker/ha"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
@@ -156,12 +157,26 @@ func (n *node) hasRecord(ctx context.Context, addr string, record []byte, phyOff
 }
 
 // dropFiller truncates the commit log to its last record, so that a filler after it is replicated again. A master that
-// never got that filler may have stored smaller messages in its place. An in-sync Raft voter has compared its epochs instead.
+// never got that filler may have stored smaller messages in its place.
 func (n *node) dropFiller(recordEnd int64) error {
-	if recordEnd >= n.maxOffset() || n.isRaftGroup() && slices.Contains(n.epoch.state.InSync, n.epoch.self) {
+	size := n.store.CommitLogFileSize()
+	switch {
+	case n.maxOffset() != recordEnd-recordEnd%size+size:
 		return nil
+	case n.epoch == nil:
+		return n.store.TruncateTo(recordEnd)
 	}
-	return n.store.TruncateTo(recordEnd)
+	return n.updateEpochFile(func(file *election.EpochFile) error {
+		// A Raft voter has compared its epochs at its start, and in the current epoch the filler came from this master.
+		if len(file.History) > 0 && (n.isRaftGroup() || file.History.Last() == n.epoch.state.Reign) {
+			return nil
+		}
+		file.End = min(file.End, recordEnd) // or the next start would take the truncation for a loss
+		if err := file.Save(n.FS, n.epochFile()); err != nil {
+			return err
+		}
+		return n.store.TruncateTo(recordEnd)
+	})
 }
 
 // checkCommitLog verifies that the local commit log is writable and can be continued from the Broker at addr. It

@@ -7,6 +7,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 
@@ -63,6 +64,9 @@ func (s *slave) leaveFormerMaster() (left bool) {
 
 // dialMaster opens an HA connection, and records it for leaveFormerMaster.
 func (s *slave) dialMaster(ctx context.Context, network, addr string) (net.Conn, error) {
+	if checked := s.checkedAddr.Load(); checked != nil && *checked != s.masterAddr() {
+		return nil, errors.New("the master's address has changed while this slave compared the commit logs")
+	}
 	conn, err := s.Links.Dial(s.Dial)(ctx, network, addr)
 	if err == nil {
 		s.haConn.Store(&conn)

@@ -116,7 +116,7 @@ func (r *raftMode) takeRole(s *store.Store, file *election.EpochFile, divergence
 	e.self.Log = file.Log
 	switch {
 	case !e.isMaster:
-		err = r.truncateToEpoch(s, file.History, divergence)
+		err = r.truncateToEpoch(s, file, divergence)
 	case e.state.Allows(e.self):
 		err = r.beginEpoch(file, s.Marks().Appended, above)
 	default:
@@ -159,9 +159,15 @@ func (r *raftMode) beginEpoch(file *election.EpochFile, end, above int64) error 
 // truncateToEpoch truncates the commit log where it diverges from the master's, and keeps the removed part in a file.
 // It does nothing if the log has no epoch history (checkCommitLog verifies such a log), or if the local Raft node has
 // just started and does not know a newer epoch yet.
-func (r *raftMode) truncateToEpoch(s *store.Store, own election.Epochs, divergence int64) error {
-	if len(own) == 0 || r.epoch.state.Reign <= own.Last() || divergence >= s.Marks().Appended {
+func (r *raftMode) truncateToEpoch(s *store.Store, file *election.EpochFile, divergence int64) error {
+	if own := file.History; len(own) == 0 || r.epoch.state.Reign <= own.Last() || divergence >= s.Marks().Appended {
 		return nil
+	}
+	if file.End > divergence { // or a start after a crash would take the truncation for a loss
+		file.End = divergence
+		if err := file.Save(s.Files(), r.epochFile()); err != nil {
+			return err
+		}
 	}
 	return r.truncateWithBackup(s, divergence)
 }
