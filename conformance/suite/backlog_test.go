@@ -72,19 +72,23 @@ func TestBacklog(t *testing.T) {
 func fill(t *testing.T, c *target.Cluster, topic string, count int) {
 	const batch, senders = 100, 4
 	p := newProducer(t, c)
+	send := func(first int) {
+		var messages []*primitive.Message
+		for i := first; i < min(first+batch, count); i++ {
+			messages = append(messages, primitive.NewMessage(topic, strconv.AppendInt(nil, int64(i), 10)))
+		}
+		if result, err := p.SendSync(context.Background(), messages...); err != nil {
+			t.Errorf("batch at %d: %v", first, err)
+		} else if result.Status != primitive.SendOK {
+			t.Errorf("batch at %d: %v", first, result)
+		}
+	}
+	send(0) // alone: the Go client publishes a new route before the addresses of its Brokers, so a concurrent send can fail
 	var sending sync.WaitGroup
 	for sender := range senders {
 		sending.Go(func() {
-			for first := sender * batch; first < count; first += senders * batch {
-				var messages []*primitive.Message
-				for i := first; i < min(first+batch, count); i++ {
-					messages = append(messages, primitive.NewMessage(topic, strconv.AppendInt(nil, int64(i), 10)))
-				}
-				result, err := p.SendSync(context.Background(), messages...)
-				if err != nil || result.Status != primitive.SendOK {
-					t.Errorf("batch at %d: %v, %v", first, result, err)
-					return
-				}
+			for first := (sender + 1) * batch; first < count && !t.Failed(); first += senders * batch {
+				send(first)
 			}
 		})
 	}
