@@ -41,6 +41,9 @@ func (t *Timer) Open() error {
 	if t.entries, err = openTimerLog(t.fs, path.Join(t.cfg.Root, "timerlog"), t.cfg.FileSize); err != nil {
 		return err
 	}
+	if err := t.excludeTruncated(&saved); err != nil {
+		return fmt.Errorf("%s: %w", t.entries.dir, err)
+	}
 	t.saved, t.next, t.enqueuedPhy, t.deliveredMs = saved, saved.next, saved.enqueuedPhy, saved.readMs
 	if ok = ok && saved.readMs <= t.nowMs()+maxCheckpointAheadMs; !ok {
 		t.deliveredMs = max(t.nowMs()-maxOverdueMs, 0)
@@ -96,6 +99,32 @@ func (t *Timer) loadCheckpoint() (c checkpoint, ok bool, err error) {
 		err = c.write(t.fs, t.checkpointFile())
 	}
 	return c, ok, err
+}
+
+// excludeTruncated durably moves the checkpoint before the entries whose messages were truncated from the commit log, so that
+// recovery discards them. They would deliver the messages that reuse their offsets a second time.
+func (t *Timer) excludeTruncated(c *checkpoint) error {
+	logEnd := t.log.Marks().Appended
+	truncated := func(e *logEntry) bool {
+		if e.phyOffset < logEnd {
+			return false
+		}
+		m, err := t.messageOf(e)
+		return m == nil && err == nil
+	}
+	last, err := t.entries.before(c.logPos)
+	if err != nil || last == nil || !truncated(last) {
+		return err
+	}
+	first, err := t.entries.walk(t.entries.begin(), func(_ int64, e *logEntry) bool { return !truncated(e) })
+	if err != nil {
+		return err
+	}
+	if e, err := t.entries.before(first + entryBytes); err != nil || e == nil {
+		return err // an earlier entry is damaged, and recovery must not take the later ones for complete
+	}
+	c.logPos = first
+	return c.write(t.fs, t.checkpointFile())
 }
 
 // recover finds the tail of the timer log and fills the wheel. With a valid checkpoint it reads only the entries after

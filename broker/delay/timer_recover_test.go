@@ -286,3 +286,28 @@ func TestMessagesAfterAFailedFsyncWithoutNewEntriesSurviveAPowerLoss(t *testing.
 		})
 	}
 }
+
+// A former master in controller mode saves a checkpoint as slave before it learns where to truncate its commit log.
+func TestEntriesOfTruncatedMessagesAreDiscardedDespiteACheckpoint(t *testing.T) {
+	disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
+	require.NoError(t, disk.MkdirAll("/store"))
+	run := func(afterOpen func()) {
+		timer := newTestTimer(disk, q, clock)
+		require.NoError(t, timer.Open())
+		afterOpen()
+		for range 2 {
+			_, err := timer.work(t.Context())
+			require.NoError(t, err)
+			clock.Advance(5 * time.Second)
+		}
+		require.NoError(t, errors.Join(timer.save(t.Context()), timer.Close()))
+	}
+	run(func() {
+		q.send(clock.Now().Add(24 * time.Second).UnixMilli())
+		q.send(clock.Now().Add(24 * time.Second).UnixMilli())
+	})
+	q.waiting = q.waiting[:1]
+	run(func() { q.send(clock.Now().Add(2 * time.Second).UnixMilli()) })
+	run(func() {})
+	require.Equal(t, map[string]int{"0": 1, "1": 1}, q.put)
+}

@@ -350,18 +350,24 @@ func (l *timerLog) walk(pos int64, fn func(pos int64, e *logEntry) bool) (end in
 
 // reaches reports whether the log has entries up to pos. Its files have a fixed size, so end does not tell.
 func (l *timerLog) reaches(pos int64) (ok bool, err error) {
+	e, err := l.before(pos)
+	return e != nil || pos == l.begin(), err
+}
+
+// before returns the entry that ends at pos, or nil if there is none.
+func (l *timerLog) before(pos int64) (entry *logEntry, err error) {
 	if pos <= l.begin() || pos > l.end() || pos%l.fileSize%entryBytes != 0 {
-		return pos == l.begin(), nil
+		return nil, nil
 	}
 	last := pos - entryBytes
 	if pos%l.fileSize == 0 { // the previous file has an end marker after its last entry
 		last = pos - l.fileSize + (l.fileSize-timerBlankBytes-entryBytes)/entryBytes*entryBytes
 	}
-	_, err = l.walk(last, func(int64, *logEntry) bool {
-		ok = true
+	_, err = l.walk(last, func(_ int64, e *logEntry) bool {
+		entry = e
 		return false
 	})
-	return ok, err
+	return entry, err
 }
 
 // truncate durably erases everything from position tail on.
