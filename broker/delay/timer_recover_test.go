@@ -311,3 +311,37 @@ func TestEntriesOfTruncatedMessagesAreDiscardedDespiteACheckpoint(t *testing.T) 
 	run(func() {})
 	require.Equal(t, map[string]int{"0": 1, "1": 1}, q.put)
 }
+
+// POP relies on this: the acks of a checkpoint are due after it.
+func TestARestartThatRepeatsASlotRepeatsTheLaterOnes(t *testing.T) {
+	disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
+	require.NoError(t, disk.MkdirAll("/store"))
+	start, timer := clock.Now(), newTestTimer(disk, q, clock)
+	require.NoError(t, timer.Open())
+	q.send(start.Add(5 * time.Second).UnixMilli())
+	q.send(start.Add(6 * time.Second).UnixMilli())
+	_, err := timer.work(t.Context())
+	require.NoError(t, errors.Join(err, timer.save(t.Context())))
+	disk.SetFault(func(op vfs.Op) error {
+		if op.Kind == "rename" {
+			return syscall.EIO
+		}
+		return nil
+	})
+	q.send(start.Add(5 * time.Second).UnixMilli())
+	_, err = timer.work(t.Context())
+	require.NoError(t, err)
+	clock.Advance(10 * time.Second)
+	_, err = timer.work(t.Context())
+	require.ErrorIs(t, err, syscall.EIO)
+	require.NoError(t, timer.Close())
+
+	timer = newTestTimer(disk.Clone(), q, clock)
+	require.NoError(t, timer.Open())
+	for range 2 { // the first iteration only enqueues
+		_, err = timer.work(t.Context())
+		require.NoError(t, err)
+	}
+	require.NoError(t, timer.Close())
+	require.Equal(t, map[string]int{"0": 2, "1": 2, "2": 2}, q.put)
+}

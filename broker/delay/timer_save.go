@@ -77,7 +77,11 @@ func (t *Timer) write(ctx context.Context, s *snapshot) error {
 	if err := t.wheel.save(s.slots); err != nil {
 		return err
 	}
-	return s.state.write(t.fs, t.checkpointFile())
+	if err := s.state.write(t.fs, t.checkpointFile()); err != nil {
+		return err
+	}
+	// Only now, so that a restart delivers all slots after its checkpoint again, and no POP checkpoint without its acks.
+	return t.wheel.zeroDelivered(s.slots)
 }
 
 // awaitSave waits for the running save, if any, and applies its result. A failed save is due again at once.

@@ -304,7 +304,7 @@ func (w *wheel) restoreChanges(changes map[int64]*slot) {
 	}
 }
 
-// save writes the result of takeChanges and fsyncs the file.
+// save writes the pending slots in the result of takeChanges, and fsyncs the file.
 func (w *wheel) save(changes map[int64]*slot) error {
 	if len(changes) == 0 && !w.recreate {
 		return nil
@@ -312,7 +312,26 @@ func (w *wheel) save(changes map[int64]*slot) error {
 	if err := w.openFile(); err != nil {
 		return err
 	}
-	changed := slices.Collect(maps.Keys(changes))
+	if err := w.writeAll(changes, false); err != nil {
+		return err
+	}
+	if err := w.file.Sync(); err != nil {
+		return fmt.Errorf("%s: %w: %w", w.name, errSync, err)
+	}
+	if w.recreate {
+		if err := errors.Join(w.fs.Rename(w.name+newSuffix, w.name), w.fs.SyncDir(path.Dir(w.name))); err != nil {
+			return fmt.Errorf("%s: %w: %w", w.name, errSync, err)
+		}
+		w.recreate = false
+	}
+	return nil
+}
+
+// zeroDelivered writes the other slots after save. The next save fsyncs them.
+func (w *wheel) zeroDelivered(changes map[int64]*slot) error { return w.writeAll(changes, true) }
+
+func (w *wheel) writeAll(changes map[int64]*slot, delivered bool) error {
+	changed := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(tick int64) bool { return (changes[tick] == nil) != delivered })
 	slices.SortFunc(changed, func(a, b int64) int { return int(a%wheelSlots - b%wheelSlots) })
 	for len(changed) > 0 {
 		n := 1
@@ -323,15 +342,6 @@ func (w *wheel) save(changes map[int64]*slot) error {
 			return err
 		}
 		changed = changed[n:]
-	}
-	if err := w.file.Sync(); err != nil {
-		return fmt.Errorf("%s: %w: %w", w.name, errSync, err)
-	}
-	if w.recreate {
-		if err := errors.Join(w.fs.Rename(w.name+newSuffix, w.name), w.fs.SyncDir(path.Dir(w.name))); err != nil {
-			return fmt.Errorf("%s: %w: %w", w.name, errSync, err)
-		}
-		w.recreate = false
 	}
 	return nil
 }
