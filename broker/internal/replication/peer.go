@@ -156,12 +156,12 @@ func (n *node) hasRecord(ctx context.Context, addr string, record []byte, phyOff
 	return err == nil && bytes.Equal(record, theirs), nil
 }
 
-// dropFiller truncates the commit log to its last record, so that a filler after it is replicated again. A master that
+// dropFiller truncates a slave's commit log to its last record, so that a filler after it is replicated again. A master that
 // never got that filler may have stored smaller messages in its place.
 func (n *node) dropFiller(recordEnd int64) error {
 	size := n.store.CommitLogFileSize()
 	switch {
-	case n.maxOffset() != recordEnd-recordEnd%size+size:
+	case n.cfg.BrokerRole != store.Slave, n.maxOffset() != recordEnd-recordEnd%size+size:
 		return nil
 	case n.epoch == nil:
 		return n.store.TruncateTo(recordEnd)
