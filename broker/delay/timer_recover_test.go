@@ -314,6 +314,11 @@ func TestEntriesOfTruncatedMessagesAreDiscardedDespiteACheckpoint(t *testing.T) 
 
 // POP relies on this: the acks of a checkpoint are due after it.
 func TestARestartThatRepeatsASlotRepeatsTheLaterOnes(t *testing.T) {
+	t.Run("first save", func(t *testing.T) { testRepeatedSlots(t, true) })
+	t.Run("later save", func(t *testing.T) { testRepeatedSlots(t, false) })
+}
+
+func testRepeatedSlots(t *testing.T, firstSave bool) {
 	disk, clock, q := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), &timerQueue{put: map[string]int{}}
 	require.NoError(t, disk.MkdirAll("/store"))
 	start, timer := clock.Now(), newTestTimer(disk, q, clock)
@@ -322,8 +327,14 @@ func TestARestartThatRepeatsASlotRepeatsTheLaterOnes(t *testing.T) {
 	q.send(start.Add(6 * time.Second).UnixMilli())
 	_, err := timer.work(t.Context())
 	require.NoError(t, errors.Join(err, timer.save(t.Context())))
+	if firstSave {
+		require.NoError(t, timer.Close())
+		timer = newTestTimer(disk, q, clock)
+		require.NoError(t, timer.Open())
+		timer.savedAt = clock.Now()
+	}
 	disk.SetFault(func(op vfs.Op) error {
-		if op.Kind == "rename" {
+		if op.Kind == "rename" && strings.Contains(op.Name, "timercheck") {
 			return syscall.EIO
 		}
 		return nil

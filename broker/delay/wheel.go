@@ -50,6 +50,8 @@ type wheel struct {
 	// After recovery, only save uses these fields.
 	file     vfs.File // the wheel file; nil until openFile is called
 	recreate bool     // the next save creates a new file
+	// recovered has the slots at the start, until the new file exists. It keeps those that were delivered since, until the checkpoint.
+	recovered map[int64]*slot
 
 	mu    sync.Mutex
 	slots map[int64]*slot
@@ -236,10 +238,10 @@ func (w *wheel) reset() {
 // rewrite makes the next save write all slots to a new file. After a kill or a failed fsync, parts of the old file may
 // be missing on disk and would never be written again.
 func (w *wheel) rewrite() error {
-	w.recreate = true
+	w.recreate, w.recovered = true, make(map[int64]*slot, len(w.slots))
 	clear(w.dirty)
-	for tick := range w.slots {
-		w.dirty[tick] = struct{}{}
+	for tick, s := range w.slots {
+		w.dirty[tick], w.recovered[tick] = struct{}{}, new(*s)
 	}
 	if w.file == nil {
 		return nil
@@ -312,7 +314,9 @@ func (w *wheel) save(changes map[int64]*slot) error {
 	if err := w.openFile(); err != nil {
 		return err
 	}
-	if err := w.writeAll(changes, false); err != nil {
+	delivered := maps.Clone(w.recovered)
+	maps.DeleteFunc(delivered, func(tick int64, _ *slot) bool { return changes[tick] != nil })
+	if err := errors.Join(w.writeAll(delivered, false), w.writeAll(changes, false)); err != nil {
 		return err
 	}
 	if err := w.file.Sync(); err != nil {
@@ -322,12 +326,12 @@ func (w *wheel) save(changes map[int64]*slot) error {
 		if err := errors.Join(w.fs.Rename(w.name+newSuffix, w.name), w.fs.SyncDir(path.Dir(w.name))); err != nil {
 			return fmt.Errorf("%s: %w: %w", w.name, errSync, err)
 		}
-		w.recreate = false
+		w.recreate, w.recovered = false, nil
 	}
 	return nil
 }
 
-// zeroDelivered writes the other slots after save. The next save fsyncs them.
+// zeroDelivered writes the other slots after save, without an fsync. Recovery ignores them unless the clock goes back.
 func (w *wheel) zeroDelivered(changes map[int64]*slot) error { return w.writeAll(changes, true) }
 
 func (w *wheel) writeAll(changes map[int64]*slot, delivered bool) error {
