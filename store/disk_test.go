@@ -137,6 +137,12 @@ func TestFewerDescriptorsThanQueues(t *testing.T) {
 	for id := range int32(200) {
 		require.Len(t, readAll(t, s, "T", id), 2)
 	}
+	// The concurrent fsyncs above may have closed nearly all files. These few run one at a time, and leave theirs open.
+	for id := range int32(10) {
+		mustPut(t, s, newMessage("T", id, "third"))
+	}
+	require.NoError(t, s.flushAll())
+	require.GreaterOrEqual(t, len(s.queues.opened.ring), 10)
 	disk.limit.Store(disk.open.Load()) // no descriptor is free
 	require.NoError(t, s.DeleteTopic("Old"))
 	disk.limit.Store(disk.open.Load())

@@ -19,10 +19,10 @@ import (
 	"rocketd/remoting"
 )
 
-// fill writes a file until the disk is full, as another application on the same disk might.
+// fill extends a file until the disk is full, as another application on the same disk might.
 func fill(t *testing.T, dir string) (file string) {
 	file = filepath.Join(dir, "neighbour")
-	f, err := os.Create(file)
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	require.NoError(t, err)
 	for size := 1 << 20; size > 0; {
 		if _, err = f.Write(make([]byte, size)); err != nil {

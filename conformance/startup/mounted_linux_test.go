@@ -166,12 +166,21 @@ func TestBatchIsRejectedWholeWhenTheDiskFillsUp(t *testing.T) {
 	require.EqualValues(t, protocol.Success, send(1, 10))
 	out, err := exec.Command("btrfs", "subvolume", "snapshot", disk, filepath.Join(disk, "snapshot")).CombinedOutput()
 	require.NoError(t, err, string(out))
-	neighbour := fill(t, disk)
-	info, err := os.Stat(neighbour)
-	require.NoError(t, err)
-	require.NoError(t, os.Truncate(neighbour, info.Size()-300<<10))
-	unix.Sync()
-	require.EqualValues(t, protocol.ServiceNotAvailable, send(100, 4000))
+	// Space can become free after fill has returned, because btrfs and the Broker work in the background. The batch then
+	// fits, and the disk is filled again.
+	const batch = 100
+	accepted, neighbour := 0, ""
+	for ; ; accepted++ {
+		neighbour = fill(t, disk)
+		info, err := os.Stat(neighbour)
+		require.NoError(t, err)
+		require.NoError(t, os.Truncate(neighbour, info.Size()-300<<10))
+		unix.Sync()
+		if code := send(batch, 4000); code != protocol.Success || accepted == 5 {
+			require.EqualValues(t, protocol.ServiceNotAvailable, code)
+			break
+		}
+	}
 
 	require.NoError(t, os.Remove(neighbour))
 	testkit.Eventually(t, func() bool {
@@ -185,5 +194,5 @@ func TestBatchIsRejectedWholeWhenTheDiskFillsUp(t *testing.T) {
 	require.NoError(t, c.WaitRoute("Disk"))
 	stored, err := c.Read("Disk")
 	require.NoError(t, err)
-	require.Len(t, stored, 2)
+	require.Len(t, stored, 2+accepted*batch)
 }
