@@ -39,6 +39,7 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/retrytopics"
 	"rocketd/broker/internal/statictopic"
+	"rocketd/broker/internal/switchover"
 	"rocketd/broker/longpoll"
 	"rocketd/broker/meta"
 	"rocketd/broker/stats"
@@ -118,6 +119,7 @@ type Broker struct {
 	parked *longpoll.Table
 
 	replication *replication.Manager
+	gate        *switchover.Gate // nil unless the master is elected
 	cluster     *cluster.Client
 	levels      *delay.Levels
 	timer       *delay.Timer // nil if timerWheelEnable=false
@@ -146,6 +148,10 @@ type lifecycle struct {
 	addr     atomic.Pointer[net.TCPAddr] // set once listenPort is bound
 	ready    chan struct{}               // closed once the ports accept connections
 	stopping atomic.Bool
+
+	// A Member sets these; otherwise they are nil.
+	ports    *switchover.Ports
+	restarts func() bool // reports whether the next Broker of this process follows at once
 }
 
 // lockedRand makes Deps.Rand safe for concurrent use.
@@ -227,6 +233,9 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 	})
 	b.newTables(&cfg, bloom)
 	b.replication = b.newReplication(&cfg, epoch, links)
+	if epoch != nil {
+		b.gate = b.newGate(&cfg, epoch.IsMaster())
+	}
 	b.pops = b.newPops(&cfg)
 	b.lite = b.newLite(&cfg)
 	b.tables = b.listTables(&cfg)

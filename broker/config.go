@@ -86,6 +86,9 @@ type Config struct {
 	// The Raft voters that elect the master, as `id@host:port;id@host:port` ([high-availability.md](high-availability.md)). If
 	// empty, there is no automatic failover and `brokerRole` determines the master.
 	ElectionVoters string `conf:"electionVoters,static"`
+	// With an elected master: a stopping master steps down, and relays its clients' requests for this many milliseconds before
+	// it exits. 35000 covers a client's default route refresh ([high-availability.md](high-availability.md#restart-without-a-pause)).
+	ShutdownRelayMillis int32 `conf:"shutdownRelayMillis,hot"`
 
 	// 2: write only (clients can send); 4: read only (clients can consume); 6: read and write.
 	BrokerPermission int32 `conf:"brokerPermission,hot"`
@@ -148,6 +151,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("brokerPermission=%d: must be 2 (write), 4 (read) or 6 (both)", c.BrokerPermission)
 	case c.TraceTopicEnable && c.MsgTraceTopicName == "":
 		return fmt.Errorf("msgTraceTopicName is empty: omit the key to use the default trace topic")
+	case c.ShutdownRelayMillis < 0:
+		return fmt.Errorf("shutdownRelayMillis=%d: must be 0 or more", c.ShutdownRelayMillis)
 	case c.DefaultTopicQueueNums < 1:
 		return fmt.Errorf("defaultTopicQueueNums=%d: at least 1 is needed", c.DefaultTopicQueueNums)
 	}

@@ -18,8 +18,8 @@ import (
 	"rocketd/broker/internal/controllerclient"
 	"rocketd/broker/internal/dledger"
 	"rocketd/broker/internal/replication"
+	"rocketd/broker/internal/switchover"
 	"rocketd/internal/run"
-	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
 )
@@ -56,6 +56,10 @@ type Member struct {
 	ready      chan struct{}
 	readyOnce  sync.Once
 	checkStore func() error // fails if this Broker must not take part in elections with its store
+
+	ports        *switchover.Ports
+	restarting   atomic.Bool  // a Broker is stopping or has stopped for the next one, which is not ready yet
+	lastMasterMs atomic.Int64 // when this Broker's last epoch as master ended
 
 	controller *controllerclient.Client // the same value as voter in controller mode; otherwise nil
 }
@@ -115,8 +119,9 @@ func (c *Config) validateMember(voters []election.Voter) error {
 // Run takes part in the replica group until ctx ends.
 func (m *Member) Run(ctx context.Context) error {
 	const (
-		stageBroker = iota
-		stageVoter  // the Raft node stops last, so that a stopping master can transfer leadership
+		stageRelay = iota
+		stageBroker
+		stageVoter // the Raft node stops last, so that a stopping master can transfer leadership
 	)
 	if err := m.checkStore(); err != nil {
 		return err
@@ -132,17 +137,23 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 	g.Go(stageVoter, "voter", runVoter)
 	g.Go(stageBroker, "epochs", m.runEpochs)
+	g.Go(stageRelay, "relay", m.relayBeforeStop)
 	return g.Wait()
 }
 
 // runEpochs runs a new Broker for each election epoch, until ctx ends. An error is fatal only before the first Broker
 // was ready. After that the Broker is restarted, because the cause, such as a full disk, may go away.
 func (m *Member) runEpochs(ctx context.Context) error {
-	for ctx.Err() == nil {
+	m.ports = switchover.NewPorts(m.deps.Listen, m.deps.Clock, m.deps.Log)
+	defer m.ports.Close()
+	// A restart that has begun is completed, because only a store that was closed for good is ready for Apache RocketMQ.
+	for ctx.Err() == nil || m.restarting.Swap(false) {
 		err := m.runEpoch(ctx)
 		if err == nil || errors.Is(err, replication.ErrEpochOver) || errors.Is(err, replication.ErrNotElected) {
 			continue
 		}
+		m.restarting.Store(false)
+		m.ports.Close()
 		select {
 		case <-ctx.Done():
 			return err
@@ -173,6 +184,13 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 		return err
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
+	b.lifecycle.ports, b.lifecycle.restarts = m.ports, func() bool {
+		restarts := b.replication.Deposed() && ctx.Err() == nil
+		if restarts {
+			m.restarting.Store(true)
+		}
+		return restarts
+	}
 	m.current.Store(b)
 
 	g := run.NewGroup(ctx)
@@ -181,13 +199,18 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	g.Go(0, "ready", func(ctx context.Context) error {
 		select {
 		case <-b.Ready():
+			m.restarting.Store(false)
 			m.readyOnce.Do(func() { close(m.ready) })
 			onReady()
 		case <-ctx.Done():
 		}
 		return nil
 	})
-	return g.Wait()
+	err = g.Wait()
+	if epoch.IsMaster() {
+		m.lastMasterMs.Store(m.deps.Clock.Now().UnixMilli())
+	}
+	return err
 }
 
 // config returns the previous Broker's configuration, including its run-time changes, with the new role.
@@ -219,11 +242,6 @@ func (m *Member) CheckReady() error {
 		}
 	}
 	return m.current.Load().CheckReady()
-}
-
-// Handle calls Broker.Handle on the current Broker.
-func (m *Member) Handle(ctx context.Context, peer remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
-	return m.current.Load().Handle(ctx, peer, cmd)
 }
 
 // PeerClosed reports a closed client connection to the currently running Broker.

@@ -254,7 +254,7 @@ func TestASlaveTakesNoProgressThatAnotherInSyncReplicaLacks(t *testing.T) {
 
 func TestElectMasterRepeatsNoDelayedMessage(t *testing.T) {
 	if *underController {
-		t.Skip("a master learns of a controller's election only afterwards")
+		t.Skip("it partitions the candidate from the master, which a controller does not notice")
 	}
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)

@@ -183,7 +183,7 @@ func (g *memberGroup) partition(m *liveMember) {
 	}
 }
 
-// send returns nil if the Broker acknowledges the message.
+// send returns nil if the Broker itself acknowledges the message.
 func (g *memberGroup) send(m *liveMember, body string) error { return g.sendWith(m, body, "") }
 
 func (g *memberGroup) sendWith(m *liveMember, body, properties string) error {
@@ -191,6 +191,7 @@ func (g *memberGroup) sendWith(m *liveMember, body, properties string) error {
 		ProducerGroup: "p", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1, QueueID: 0, Properties: properties,
 	})
 	req.Body = []byte(body)
+	req.SetField("relayedFor", "") // so that a slave does not relay it
 	_, err := g.call(m, req)
 	return err
 }

@@ -14,10 +14,10 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/internal/cluster"
 	"rocketd/broker/session"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -79,7 +79,7 @@ func (b *Broker) relay(ctx context.Context, c *remoting.Call, group, clientID st
 	case err != nil:
 		return protocol.Errorf(protocol.SystemError, "invoke consumer <%s> <%s> Exception: %v", group, clientID, err)
 	}
-	cluster.CopyResponse(c, resp)
+	clientrelay.CopyResponse(c, resp)
 	return nil
 }
 

@@ -97,6 +97,7 @@ func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *li
 				b.parked.Arrive(a)
 				b.lite.Arrive(a.Topic)
 			},
+			PauseClients:  b.pauseClients,
 			SaveRepairs:   b.saveRepairs,
 			SaveProgress:  b.saveProgress,
 			Register:      func() { b.registrar.TopicsChanged() },

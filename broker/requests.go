@@ -99,6 +99,9 @@ func (b *Broker) requests() *remoting.Mux {
 	if guard := b.Guard(); guard != nil {
 		options = append(options, remoting.WithCheck(guard.Audit.Watch(guard.Check)))
 	}
+	if b.gate != nil {
+		options = append(options, remoting.WithInterceptor(b.gate.Intercept))
+	}
 	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)

@@ -72,6 +72,10 @@ func (b *Broker) Run(ctx context.Context) (err error) {
 	g.Go(stageTables, "meta", b.runTables)
 	b.replication.Start(g, replication.Stages{Handover: stageHandover, Services: stageServices, Slaves: stageSlaves})
 	b.startServices(g)
+	if b.gate != nil {
+		defer b.gate.Close()
+		g.Go(stageServices, "gate", b.gate.Run)
+	}
 	for _, l := range listeners {
 		g.Go(stageServing, "server", func(ctx context.Context) error { return server.Serve(ctx, l) })
 	}
@@ -98,7 +102,11 @@ func (b *Broker) newServer() *remoting.Server {
 	log, cfg := b.deps.Log.With().Str("part", "remoting").Logger(), b.cfg.Load()
 	connections := cfg.ServerConfig
 	connections.TLS = cfg.TLSServer(log)
-	return remoting.NewServer(connections, b.mux, log, remoting.Hooks{OnDrain: b.onDrain, OnClose: b.PeerClosed})
+	hooks := remoting.Hooks{OnDrain: b.onDrain, OnClose: b.PeerClosed}
+	if b.gate != nil {
+		hooks.OnRetain = b.gate.Replay
+	}
+	return remoting.NewServer(connections, b.mux, log, hooks)
 }
 
 // onDrain releases parked and waiting requests when the server starts to drain.
@@ -106,6 +114,9 @@ func (b *Broker) onDrain() {
 	b.parked.Close()
 	b.limits.Delayed.Close()
 	b.replication.Drain()
+	if b.gate != nil {
+		b.gate.Drain()
+	}
 }
 
 // drainLocalCalls waits until ctx ends, and then until all in-process requests have completed.
@@ -126,7 +137,7 @@ func (b *Broker) open() error {
 
 		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, RepairsUnsaved: b.replication.RepairsUnsaved,
 
-		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot,
+		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot, Reopens: b.lifecycle.restarts,
 	})
 	if err != nil {
 		return err
@@ -182,7 +193,7 @@ func (b *Broker) listen() ([]net.Listener, error) {
 	var open []net.Listener
 	for i, port := range ports {
 		addr := net.JoinHostPort(remoting.BareHost(cfg.BindAddress), strconv.Itoa(int(port)))
-		l, err := b.deps.Listen("tcp", addr)
+		l, err := b.bind(addr)
 		if err != nil {
 			for _, earlier := range open {
 				err = errors.Join(err, earlier.Close())
@@ -197,6 +208,13 @@ func (b *Broker) listen() ([]net.Listener, error) {
 	return open, nil
 }
 
+func (b *Broker) bind(addr string) (net.Listener, error) {
+	if b.lifecycle.ports != nil {
+		return b.lifecycle.ports.Listen(addr, b.lifecycle.restarts)
+	}
+	return b.deps.Listen("tcp", addr)
+}
+
 // PeerClosed drops the parked pulls and sessions of a disconnected client. A caller of Handle must call it for each of
 // its peers. The Broker calls it for its own connections.
 func (b *Broker) PeerClosed(p remoting.Peer) {
@@ -204,4 +222,7 @@ func (b *Broker) PeerClosed(p remoting.Peer) {
 	b.parked.Drop(p.ID())
 	b.clients.PeerClosed(p)
 	b.replication.PeerClosed(p.ID())
+	if b.gate != nil {
+		b.gate.PeerClosed(p.ID())
+	}
 }

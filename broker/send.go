@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rocketd/broker/internal/attribute"
+	"rocketd/broker/internal/switchover"
 	"rocketd/broker/stats"
 	"rocketd/broker/txn"
 	"rocketd/protocol"
@@ -318,6 +319,9 @@ type addrPortPeer interface{ RemoteAddrPort() netip.AddrPort }
 
 // bornHost returns the producer's address for the message's bornHost field.
 func bornHost(c *remoting.Call) netip.AddrPort {
+	if client, relayed := switchover.ClientAddr(c); relayed {
+		return remoting.AddrPort(client)
+	}
 	if p, ok := c.Peer().(addrPortPeer); ok {
 		return p.RemoteAddrPort()
 	}

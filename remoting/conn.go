@@ -44,6 +44,9 @@ type Hooks struct {
 	OnDrain func()
 	// OnClose runs once, after the connection has closed and its handlers have returned (parked calls aside).
 	OnClose func(Peer)
+	// OnRetain runs before OnClose if a Retainer takes the connection. It returns the requests, such as a heartbeat, that
+	// the next Server serves first.
+	OnRetain func(Peer) []protocol.Command
 }
 
 // conn is one connection. It has a reader goroutine while it is open, a writer goroutine only while output is pending
@@ -68,6 +71,11 @@ type conn struct {
 	batch          latencyBatch // latency samples not yet recorded; reader goroutine only
 
 	batched []Response // reader goroutine only: requests queued for their Batcher
+
+	retention                     // reader goroutine only
+	retainable bool               // a drain has stopped the reader; set before readDone
+	retained   bool               // the socket stays open; set before done is closed
+	requeued   []protocol.Command // guarded by mu
 
 	mu         sync.Mutex
 	pending    *outbox // guarded by mu: output for the next write; nil when empty
@@ -187,15 +195,19 @@ func (c *conn) run() {
 	if c.hooks.OnOpen != nil {
 		c.hooks.OnOpen(c)
 	}
+	c.serveReplay()
 	peerClosed := c.readLoop()
 	c.readDone.Store(true)
 	c.closeIfDone()
 	<-c.done
+	defer c.unref()
+	if c.retained {
+		return
+	}
 	if !peerClosed && c.limits.linger > 0 {
 		discardUntilEOF(c.nc, c.limits.linger)
 	}
 	_ = c.nc.Close() // there is no caller to report the error to
-	c.unref()
 }
 
 // Close closes the connection.
@@ -238,6 +250,9 @@ func (c *conn) unref() {
 	if c.refs.Add(-1) > 0 {
 		return
 	}
+	if c.retained {
+		c.retain()
+	}
 	if c.hooks.OnClose != nil {
 		c.hooks.OnClose(c)
 	}
@@ -259,7 +274,7 @@ func (c *conn) closeIfDone() {
 	c.mu.Lock()
 	busy := c.pending != nil || c.writing
 	c.mu.Unlock()
-	if !busy {
+	if !busy && !c.suspend() {
 		c.shut()
 	}
 }

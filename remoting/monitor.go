@@ -31,6 +31,8 @@ type monitor struct {
 	close   context.CancelFunc // cancels the open context; called with mu held
 	opening sync.WaitGroup     // connections still in the handshake
 
+	retainer Retainer // takes the connections after their drain; may be nil; set before any of them drains
+
 	workers workers // goroutine pool for resumed calls
 
 	stop    chan struct{}

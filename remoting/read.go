@@ -47,7 +47,7 @@ func (c *conn) readLoop() (peerClosed bool) {
 	}
 	c.call = newCall(c.ctx, c.mux, c, c)
 	defer c.dropInput()
-	for n, err := c.handshakeBytes, error(nil); ; n, err = c.socket.Read(in.block.b[in.end:]) {
+	for n, err := c.handshakeBytes, error(nil); ; n, err = c.read(in.block.b[in.end:]) {
 		if n > 0 {
 			c.lastRead.Store(c.monitor.now.Load())
 			c.batch.readNs = c.monitor.sinceStart()
@@ -70,7 +70,10 @@ func (c *conn) readLoop() (peerClosed bool) {
 			c.trackPartialFrame()
 		}
 		if err != nil || c.draining.Load() {
-			return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+			if peerClosed = err != nil && !errors.Is(err, os.ErrDeadlineExceeded); !peerClosed {
+				c.keepUnread()
+			}
+			return peerClosed
 		}
 	}
 }

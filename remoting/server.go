@@ -39,9 +39,13 @@ func NewServer(cfg ServerConfig, mux *Mux, log zerolog.Logger, hooks Hooks) *Ser
 		limits: cfg.limits(),
 		memory: memory{limit: cfg.MaxRequestMemoryBytes},
 		hooks: Hooks{
-			OnOpen: hooks.OnOpen, OnDrain: hooks.OnDrain,
+			OnOpen: hooks.OnOpen, OnDrain: hooks.OnDrain, OnRetain: hooks.OnRetain,
 			OnClose: func(p Peer) {
-				s.release(p.(*conn).slot)
+				if c := p.(*conn); c.retained {
+					s.open.Add(-1)
+				} else {
+					s.release(c.slot)
+				}
 				if hooks.OnClose != nil {
 					hooks.OnClose(p)
 				}
@@ -56,7 +60,7 @@ func NewServer(cfg ServerConfig, mux *Mux, log zerolog.Logger, hooks Hooks) *Ser
 func (s *Server) Connections() int { return int(s.open.Load()) }
 
 // Serve accepts connections from l until ctx ends or l fails, then drains and closes the connections that came from l.
-// It owns l, and returns nil if ctx ended it.
+// If l is a Retainer, it may keep them open. Serve owns l, and returns nil if ctx ended it.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.reading.Add(1)
 	w := newMonitor()
@@ -66,6 +70,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	err := s.accept(ctx, l, w)
 	unhook()
 	_ = l.Close() // it may be closed already
+	if r, ok := l.(Retainer); ok && r.Retains() {
+		w.retainer = r
+	}
 	s.shutdown(w)
 	if ctx.Err() != nil {
 		return nil
@@ -99,6 +106,10 @@ func (s *Server) accept(ctx context.Context, l net.Listener, w *monitor) error {
 
 // admit starts serving a connection, or closes it if a connection limit is reached.
 func (s *Server) admit(nc net.Conn, w *monitor) {
+	if r, ok := nc.(*retainedConn); ok {
+		s.resume(r, w)
+		return
+	}
 	var slot *ConnSlot
 	var err error
 	if h, ok := nc.(*handedOver); ok {
@@ -137,7 +148,7 @@ func (s *Server) release(slot *ConnSlot) {
 // requests, and drops those that exceed the drain timeout.
 func (s *Server) shutdown(w *monitor) {
 	w.stopAccepting()
-	if s.cfg.GracefulShutdown {
+	if s.cfg.GracefulShutdown && w.retainer == nil {
 		s.goAway.Store(true)
 		w.awaitEmpty(time.Duration(s.cfg.ShutdownWaitSeconds) * time.Second)
 	}

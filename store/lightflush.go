@@ -123,12 +123,15 @@ func (l *lightQueues) flushLocked() error {
 	return err
 }
 
-// flushAll writes every entry to the files, for a clean shutdown.
+// flushAll writes every entry to the files, for a clean shutdown. Only Java needs them there.
 func (l *lightQueues) flushAll() error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	if err := l.snapshot(false); err != nil { // the spill can take longer than the supervisor waits
 		return err
+	}
+	if reopens := l.s.deps.Reopens; reopens != nil && reopens() {
+		return nil
 	}
 	if l.inFiles.Load().offset == l.coveredTo && !slices.ContainsFunc(l.all(), func(q *lightQueue) bool { return q.hasDir && !q.trimmed }) {
 		return nil

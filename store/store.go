@@ -60,6 +60,9 @@ type Deps struct {
 	// BeforeLightSnapshot must make the effects of OnLightQueuesDeleted durable: later starts no longer report these
 	// deletions in ReplayedLightDeletions.
 	BeforeLightSnapshot func() error
+	// Reopens reports whether this process will open the store again after Close. Close then leaves the light queues in their
+	// snapshot, and does not create the directory of each. It may be nil.
+	Reopens func() bool
 	// HasWaitingBefore reports whether a delayed or scheduled message before a commit log offset is not delivered yet.
 	// Retention keeps its file unless the disk is nearly full. It may be nil.
 	HasWaitingBefore func(phyOffset int64) bool

@@ -443,11 +443,16 @@ func (t *Table) expire() (next time.Time, any bool) {
 }
 
 // Close wakes all requests and rejects new ones. Call it only when clients can no longer send requests.
-func (t *Table) Close() {
+func (t *Table) Close() { t.wakeAll(true) }
+
+// WakeAll wakes all requests, as if they had timed out.
+func (t *Table) WakeAll() { t.wakeAll(false) }
+
+func (t *Table) wakeAll(closing bool) {
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.Lock()
-		s.closed = true
+		s.closed = s.closed || closing
 		var woken list
 		for _, e := range s.due {
 			woken.add(e)

@@ -17,6 +17,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/internal/ttlcache"
@@ -90,18 +91,9 @@ func (c *Client) Relay(ctx context.Context, call *remoting.Call, addr string, re
 	defer cancel()
 	resp, err := c.deps.Remoting.Call(ctx, addr, req)
 	if err == nil {
-		CopyResponse(call, resp)
+		clientrelay.CopyResponse(call, resp)
 	}
 	return err
-}
-
-// CopyResponse makes resp the response of call.
-func CopyResponse(call *remoting.Call, resp *protocol.Command) {
-	call.SetStatus(resp.Code, resp.Remark)
-	for _, f := range resp.Fields {
-		call.SetField(f.Key, f.Value)
-	}
-	call.SetBody(resp.Body)
 }
 
 // OtherMasters returns the addresses of the cluster's other masters, ordered by broker name.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"rocketd/broker/election"
@@ -228,8 +229,10 @@ func (c *Client) Resign() {
 // PassTo makes the controller elect the given in-sync replica.
 func (c *Client) PassTo(id int64) error {
 	defer c.pollNow.Notify()
-	_, err := c.quorum.call(context.Background(), protocol.NewRequest(protocol.ControllerElectMaster, &protocol.ElectMasterHeader{
+	req := protocol.NewRequest(protocol.ControllerElectMaster, &protocol.ElectMasterHeader{
 		ClusterName: c.cfg.ClusterName, BrokerName: c.cfg.BrokerName, BrokerID: id, DesignateElect: true,
-	}))
+	})
+	req.SetField(rpc.ExtHandover, strconv.FormatInt(c.snapshot().mastered.epoch, 10))
+	_, err := c.quorum.call(context.Background(), req)
 	return err
 }

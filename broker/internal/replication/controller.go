@@ -19,6 +19,8 @@ import (
 
 	"rocketd/broker/election"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/rpc"
+	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -105,6 +107,12 @@ func (m *Manager) syncState(ctx context.Context, state *election.State) protocol
 // in sync.
 func (m *Manager) ElectMaster(ctx context.Context, c *remoting.Call, h *protocol.ElectMasterHeader) (*protocol.ElectedMaster, error) {
 	const failed = "Failed to elect a new master"
+	if m.isElectedMaster() && !m.isRaftGroup() && rpc.IntField(c.Request(), rpc.ExtHandover) == m.epoch.Number() {
+		m.Log.Warn().Int64("broker", h.BrokerID).Str("from", c.RemoteAddr()).Msg("the controller has announced a failover to another Broker")
+		finish := m.prepareTransfer(ctx)
+		run.Spawn("handover", func() { finish(handoverTimeout) })
+		return nil, nil
+	}
 	state, err := m.electionState(c, true)
 	switch cfg := &m.cfg; {
 	case err != nil:

@@ -10,6 +10,7 @@ package replication
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,9 @@ type Hooks struct {
 	IsSystemTopic func(name string) bool
 	WakeConsumers func(store.Arrival) // wakes long-polling consumers when a message becomes visible
 	Register      func()              // triggers a registration with the NameServers
+
+	// PauseClients holds the requests of producers and consumers, once those in progress are complete or ctx ends.
+	PauseClients func(ctx context.Context) (resume func())
 
 	SaveRepairs   func() error // writes the consumer offsets and rewinds that RepairOffsets has changed
 	SaveProgress  func() error // writes the consumer offsets, and the state that belongs to them, to disk
@@ -319,6 +323,20 @@ func (m *Manager) ConfirmsWrites() bool { return m.isElectedMaster() }
 
 // MayFollowMaster reports whether this Broker replicates from a master, now or after an election.
 func (m *Manager) MayFollowMaster() bool { return m.slave != nil || m.epoch != nil }
+
+// IsSlaveHost reports whether a connected slave has the IP address of addr.
+func (m *Manager) IsSlaveHost(addr string) bool {
+	return slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return hostOf(s.Addr) == hostOf(addr) })
+}
+
+// RelayTarget returns the address of the elected master to which this slave relays requests, or "". A Java master would
+// give them the slave's permissions.
+func (m *Manager) RelayTarget() string {
+	if m.peerMayBeJava() {
+		return ""
+	}
+	return m.ConnectedMaster()
+}
 
 // Online is closed when the Broker may register with the NameServers.
 func (m *Manager) Online() <-chan struct{} { return m.online }

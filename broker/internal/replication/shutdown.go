@@ -17,8 +17,12 @@ import (
 	"rocketd/internal/notify"
 )
 
-// handoverTimeout limits how long a stopping master waits for its slaves to fetch the final delay and timer offsets.
-const handoverTimeout = 3 * time.Second
+const (
+	// handoverTimeout limits how long a stopping master waits for its slaves to fetch the final delay and timer offsets.
+	handoverTimeout = 3 * time.Second
+	// pauseTimeout limits how long a master that steps down waits for the requests in progress.
+	pauseTimeout = 500 * time.Millisecond
+)
 
 // shutdownHandover stops the delivery of delayed and timer messages before the master gives up its role.
 type shutdownHandover struct {
@@ -134,16 +138,50 @@ func (m *Manager) handOver(ctx context.Context) {
 	})
 }
 
-// transferTo hands over to an in-sync replica, and transfers Raft leadership to it. If no new epoch begins, this master
-// resumes its deliveries.
-func (n *node) transferTo(ctx context.Context, id int64) error {
-	e := n.epoch
+// prepareTransfer begins a planned change of the elected master: it holds the requests of clients, and hands over to the
+// slaves. finish waits for the next epoch, and reports whether it has begun. If not, this master serves again.
+func (n *node) prepareTransfer(ctx context.Context) (finish func(timeout time.Duration) bool) {
+	pausing, cancel := clockwork.WithTimeout(ctx, n.Clock, pauseTimeout)
+	defer cancel()
+	resumeClients := n.PauseClients(pausing)
 	n.pauseAndPublish(ctx)
-	err := e.voter.PassTo(id)
-	if err != nil || e.awaitNext(ctx, n.Clock, handoverTimeout).Reign == e.state.Reign {
+	return func(timeout time.Duration) bool {
+		if n.epoch.awaitNext(ctx, n.Clock, timeout).Reign != n.epoch.state.Reign {
+			return true
+		}
 		n.handover.resume()
+		resumeClients()
+		return false
 	}
-	return err
+}
+
+// transferTo makes an in-sync replica master.
+func (n *node) transferTo(ctx context.Context, id int64) error {
+	finish := n.prepareTransfer(ctx)
+	if err := n.epoch.voter.PassTo(id); err != nil {
+		finish(0)
+		return err
+	}
+	finish(handoverTimeout)
+	return nil
+}
+
+// StepDown makes any in-sync replica master, and reports whether this master's epoch has ended.
+func (m *Manager) StepDown(ctx context.Context) bool {
+	select {
+	case <-m.online:
+	default:
+		return false
+	}
+	if m.Deposed() {
+		return true
+	}
+	if state, _, _ := m.epoch.voter.Look(); len(state.InSync) < 2 {
+		return false
+	}
+	finish := m.prepareTransfer(ctx)
+	m.epoch.voter.Resign()
+	return finish(handoverTimeout)
 }
 
 func (n *node) pauseAndPublish(ctx context.Context) {

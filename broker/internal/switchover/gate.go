@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package switchover hides a change of the elected master from clients, which refresh their routes only every 30 s. Their
+// connections and group memberships survive the change, a master holds their requests while it hands over or takes over, and
+// a slave relays them to the master. Deviation: LEDGER.md, slave-relay.
+//
+// gate.go: decides for each request whether this Broker serves, holds or relays it.
+package switchover
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/rs/zerolog"
+
+	"rocketd/access"
+	"rocketd/internal/notify"
+	"rocketd/internal/run"
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+const (
+	// MaxHold limits how long requests wait for a master. It is below the 3 s after which a producer gives up, so that the
+	// producer can still try another replica group.
+	MaxHold = 2 * time.Second
+	// RetryInterval is the pause between two looks for a master.
+	RetryInterval = 10 * time.Millisecond
+	// rejoinTime is how long a new master delays member lists. A consumer that rebalanced before the others of its group
+	// were relayed would take their queues.
+	rejoinTime = 300 * time.Millisecond
+
+	// relayedForField marks a relayed request, and has the client's address.
+	relayedForField = "relayedFor"
+	// notServedField marks the rejection of a request that has had no effect, and that the sender should repeat.
+	notServedField = "notServed"
+)
+
+// class says when a request is for the master.
+type class int
+
+const (
+	local      class = iota // never
+	always                  // only a master serves it
+	fromClient              // if it comes from a producer or consumer; tools and Brokers mean the replica that they address
+	membership              // every replica serves it, and a relaying slave passes it on
+)
+
+func classOf(code int32) class {
+	switch code {
+	case protocol.SendMessage, protocol.SendMessageV2, protocol.SendBatchMessage, protocol.SendReplyMessage, protocol.SendReplyMessageV2,
+		protocol.ConsumerSendMsgBack, protocol.EndTransaction, protocol.RecallMessage, protocol.PullMessage, protocol.LitePullMessage,
+		protocol.PopMessage, protocol.PopLiteMessage, protocol.Notification, protocol.AckMessage, protocol.BatchAckMessage,
+		protocol.ChangeMessageInvisibleTime, protocol.LiteSubscriptionCtl, protocol.LockBatchMQ, protocol.UnlockBatchMQ:
+		return always
+	case protocol.QueryConsumerOffset, protocol.UpdateConsumerOffset, protocol.GetConsumerListByGroup, protocol.QueryAssignment:
+		return fromClient
+	case protocol.HeartBeat, protocol.UnregisterClient:
+		return membership
+	}
+	return local
+}
+
+// Deps are the dependencies of a Gate.
+type Deps struct {
+	Clock    clockwork.Clock
+	Log      zerolog.Logger
+	IsMaster bool
+
+	Writable    func() bool            // reports whether this master accepts sends
+	InProgress  func() int             // counts the running requests of clients, including those that are held
+	WakePolls   func()                 // completes the waiting pulls and pops
+	IsSlaveHost func(addr string) bool // reports whether a connected slave has the IP address of addr
+	Master      func() string          // the address to which this slave relays, or ""
+
+	Guard     func() *access.Guard // returns nil if access control is disabled
+	NewClient func(callbacks *remoting.Mux) *remoting.Client
+	// OmitsSubscriptions reports whether a heartbeat cannot restore its client's state.
+	OmitsSubscriptions func(c *remoting.Call) bool
+}
+
+// Gate is the first to see each authorized request of the Broker of one epoch.
+type Gate struct {
+	Deps
+	sessions sessions
+
+	serving   atomic.Bool // this master holds no requests
+	listing   atomic.Bool // rejoinTime has passed
+	held      atomic.Int32
+	changed   notify.Broadcast
+	draining  context.Context // canceled when the Broker stops serving
+	drain     context.CancelFunc
+	warnings  zerolog.Logger // sampled
+	announced sync.Once
+
+	mu        sync.Mutex
+	pauses    int       // handovers in progress
+	ready     bool      // this master has taken over
+	holdUntil time.Time // zero while this slave has a master
+}
+
+// New returns a Gate, which holds requests until Run has seen a master.
+func New(deps Deps) *Gate {
+	g := &Gate{Deps: deps, warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute})}
+	g.draining, g.drain = context.WithCancel(context.Background())
+	return g
+}
+
+// Run lets a new master serve once it accepts sends, or after MaxHold. It returns when ctx ends.
+func (g *Gate) Run(ctx context.Context) error {
+	if g.IsMaster {
+		for began := g.Clock.Now(); !g.Writable() && g.Clock.Since(began) < MaxHold && ctx.Err() == nil; {
+			run.Sleep(ctx, g.Clock, RetryInterval)
+		}
+		g.update(func() { g.ready = true })
+		run.Sleep(ctx, g.Clock, rejoinTime)
+		g.update(func() { g.listing.Store(true) })
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func (g *Gate) update(change func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change()
+	g.serving.Store(g.ready && g.pauses == 0)
+	g.changed.Notify()
+}
+
+// Pause makes a master hold new requests, and waits until the earlier ones are complete or ctx ends.
+func (g *Gate) Pause(ctx context.Context) {
+	g.update(func() { g.pauses++ })
+	for idle := 0; idle < 2 && ctx.Err() == nil; { // twice, because a request that has just passed the Gate is not counted yet
+		g.WakePolls()
+		if idle++; g.InProgress() > int(g.held.Load()) {
+			idle = 0
+		}
+		run.Sleep(ctx, g.Clock, time.Millisecond)
+	}
+}
+
+// Resume undoes one call of Pause.
+func (g *Gate) Resume() { g.update(func() { g.pauses-- }) }
+
+// Drain leaves the waiting requests to the next Broker or, if none follows, to their handlers.
+func (g *Gate) Drain() { g.drain() }
+
+// Intercept returns nil if this Broker's handler must serve the request.
+func (g *Gate) Intercept(ctx context.Context, c *remoting.Call) error {
+	class := classOf(c.Request().Code)
+	if class == local || c.Peer() == nil {
+		return nil
+	}
+	client, relayed := c.Request().Field(relayedForField)
+	if relayed && c.Origin() == c.RemoteAddr() && g.IsSlaveHost(c.RemoteAddr()) {
+		c.SetOrigin(client)
+	}
+	switch {
+	case class == membership:
+		return g.noteMembership(ctx, c)
+	case g.serves(c):
+		return nil
+	case relayed: // at most once, because two slaves can each take the other for the master
+		return notServed(c)
+	case class == fromClient && !g.sessions.has(c.PeerID()):
+		return nil
+	case g.IsMaster:
+		return g.hold(ctx, c)
+	}
+	return g.relay(ctx, c)
+}
+
+func (g *Gate) serves(c *remoting.Call) bool {
+	return g.serving.Load() && (c.Request().Code != protocol.GetConsumerListByGroup || g.listing.Load())
+}
+
+// hold waits until this master serves again, or until the next Broker can take the request.
+func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
+	if c.Inline() {
+		return remoting.OffReader
+	}
+	g.held.Add(1)
+	defer g.held.Add(-1)
+	timeout := g.Clock.NewTimer(MaxHold)
+	defer timeout.Stop()
+	for {
+		changed := g.changed.Changed()
+		if g.serves(c) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-timeout.Chan():
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-g.draining.Done():
+			return requeue(c)
+		}
+	}
+}
+
+// requeue leaves a request to the next Broker, or else to its handler. The caller repeats those of the embedded Proxy's gRPC clients.
+func requeue(c *remoting.Call) error {
+	if req := copyOf(c.Request()); c.Requeue(&req) {
+		return complete()
+	}
+	if remoting.ProtocolOf(c.Peer()) != remoting.ProtocolOf(nil) {
+		return notServed(c)
+	}
+	return nil
+}
+
+// complete makes an interceptor complete a call with the response that it has set.
+func complete() error { return remoting.Detach(func() (any, error) { return nil, nil }) }
+
+func notServed(c *remoting.Call) error {
+	c.SetField(notServedField, "true")
+	return protocol.Errorf(protocol.SystemBusy, "the master of this replica group is changing")
+}
+
+// NotServed reports whether a request has had no effect, because the master is changing.
+func NotServed(resp *protocol.Command) bool {
+	_, marked := resp.Field(notServedField)
+	return marked && resp.Code == protocol.SystemBusy
+}
+
+// ClientAddr returns the address of the client for which a slave has relayed a request. ok is false for other requests.
+func ClientAddr(c *remoting.Call) (addr string, ok bool) {
+	if addr = c.Origin(); addr == c.RemoteAddr() {
+		return "", false
+	}
+	_, ok = c.Request().Field(relayedForField)
+	return addr, ok
+}

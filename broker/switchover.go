@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// switchover.go: the wiring of internal/switchover, which hides a change of the elected master from clients.
+
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"rocketd/broker/internal/switchover"
+	"rocketd/internal/run"
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+// newGate returns the Gate of a Broker with an elected master.
+func (b *Broker) newGate(cfg *Config, isMaster bool) *switchover.Gate {
+	client := cfg.clientConfig(b.log)
+	client.Signer = nil // the Gate signs each request for its client
+	return switchover.New(switchover.Deps{
+		Clock: b.clock, Log: b.log, IsMaster: isMaster, Guard: b.Guard, WakePolls: b.parked.WakeAll,
+		Writable:    func() bool { return b.replication.CheckWritable() == nil },
+		IsSlaveHost: func(addr string) bool { return b.replication.IsSlaveHost(addr) },
+		Master:      func() string { return b.replication.RelayTarget() },
+		InProgress: func() int {
+			l, n := &b.lanes, b.replication.Pending.Len()
+			for _, lane := range []*remoting.Lane{l.send, l.sendBack, l.endTransaction, l.reply, l.pull, l.litePull, l.pop, l.ack, l.client, l.consumer, l.loadBalance} {
+				n += lane.Busy()
+			}
+			return n
+		},
+		NewClient: func(callbacks *remoting.Mux) *remoting.Client {
+			return remoting.NewClient(client, callbacks, b.log, b.deps.Dial)
+		},
+		OmitsSubscriptions: func(c *remoting.Call) bool {
+			heartbeat, err := b.clients.ReadHeartbeat(c)
+			return err != nil || heartbeat.WithoutSub && heartbeat.HeartbeatFingerprint != 0
+		},
+	})
+}
+
+// pauseClients holds the requests of clients until resume is called.
+func (b *Broker) pauseClients(ctx context.Context) (resume func()) {
+	b.gate.Pause(ctx)
+	return b.gate.Resume
+}
+
+// Handle calls Broker.Handle on the current Broker. During a change of the role it waits for the next one.
+func (m *Member) Handle(ctx context.Context, peer remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
+	for deadline := (time.Time{}); ; run.Sleep(ctx, m.deps.Clock, switchover.RetryInterval) {
+		restarting := m.restarting.Load()
+		resp, err := m.current.Load().Handle(ctx, peer, cmd)
+		unserved := errors.Is(err, remoting.ErrClosed) || resp != nil && switchover.NotServed(resp)
+		if !unserved || !restarting && !m.restarting.Load() || ctx.Err() != nil {
+			return resp, err
+		}
+		if now := m.deps.Clock.Now(); deadline.IsZero() {
+			deadline = now.Add(switchover.MaxHold)
+		} else if now.After(deadline) {
+			return resp, err
+		}
+	}
+}
+
+// relayBeforeStop delays a shutdown until shutdownRelayMillis have passed since this Broker was master. A master steps down first.
+func (m *Member) relayBeforeStop(ctx context.Context) error {
+	<-ctx.Done()
+	ctx = context.WithoutCancel(ctx)
+	b, clock := m.current.Load(), m.deps.Clock
+	wait := time.Duration(b.Config().ShutdownRelayMillis) * time.Millisecond
+	if wait <= 0 {
+		return nil
+	}
+	if !b.IsMaster() {
+		wait -= clock.Since(time.UnixMilli(m.lastMasterMs.Load()))
+	} else if !b.replication.StepDown(ctx) {
+		m.deps.Log.Warn().Msg("no in-sync replica has taken over, so this master stops without relaying requests (shutdownRelayMillis)")
+		return nil
+	}
+	if wait > 0 {
+		m.deps.Log.Info().Dur("for", wait).Msg("this Broker was master, and relays its clients' requests before it stops (shutdownRelayMillis); a second signal kills it")
+		run.Sleep(ctx, clock, wait)
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package clientrelay has the parts of relaying a remoting client that the Proxy and a slave have in common. Both give each
+// client its own connection to the Broker, so the Broker keeps its group membership and notifies it like any client.
+package clientrelay
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/rs/zerolog"
+
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+const (
+	// maxCallbacks limits the Broker-to-client requests in progress for one client.
+	maxCallbacks = 256
+	// callbackTimeout is the longest time that a Broker waits for a client.
+	callbackTimeout = 10 * time.Second
+)
+
+// Unsigned returns a copy of req without the client's credentials. It is never one-way: the relay awaits the response, so
+// that a client's disconnect cannot discard the request.
+func Unsigned(req *protocol.Command) protocol.Command {
+	cmd := *req
+	cmd.Flag = 0
+	cmd.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f protocol.Field) bool {
+		return f.Key == protocol.ExtAccessKey || f.Key == protocol.ExtSignature || f.Key == protocol.ExtSecurityToken
+	})
+	return cmd
+}
+
+// CopyResponse makes resp the response of call.
+func CopyResponse(call *remoting.Call, resp *protocol.Command) {
+	call.SetStatus(resp.Code, resp.Remark)
+	for _, f := range resp.Fields {
+		call.SetField(f.Key, f.Value)
+	}
+	call.SetBody(resp.Body)
+}
+
+// Callbacks returns the handlers that forward a Broker's requests to the client.
+func Callbacks(client remoting.Peer, clock clockwork.Clock, log zerolog.Logger) *remoting.Mux {
+	mux, noEstimate := remoting.NewMux(log), remoting.WithMemoryEstimate(nil)
+	inline, lane := remoting.NewLane("notifications", 0, true), remoting.NewLane("callbacks", maxCallbacks, false)
+	for _, code := range []int32{protocol.NotifyConsumerIDsChanged, protocol.CheckTransactionState, protocol.ResetConsumerClientOffset, protocol.NotifyUnsubscribeLite} {
+		remoting.Handle(mux, code, inline, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
+			req := *c.Request()
+			req.Body = slices.Clone(req.Body)
+			return nil, client.Oneway(&req)
+		}, noEstimate)
+	}
+	for _, code := range []int32{protocol.GetConsumerStatusFromClient, protocol.GetConsumerRunningInfo, protocol.ConsumeMessageDirectly, protocol.PushReplyMessageToClient} {
+		remoting.Handle(mux, code, lane, func(ctx context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
+			ctx, cancel := clockwork.WithTimeout(ctx, clock, callbackTimeout)
+			defer cancel()
+			resp, err := client.Call(ctx, c.Request())
+			if err == nil {
+				CopyResponse(c, resp)
+			}
+			return nil, err
+		}, noEstimate)
+	}
+	return mux
+}
