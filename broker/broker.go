@@ -149,9 +149,10 @@ type lifecycle struct {
 	ready    chan struct{}               // closed once the ports accept connections
 	stopping atomic.Bool
 
-	// A Member sets these; otherwise they are nil.
-	ports    *switchover.Ports
-	restarts func() bool // reports whether the next Broker of this process follows at once
+	// A Member sets these; otherwise they are zero.
+	ports     *switchover.Ports
+	restarts  func() bool // reports whether the next Broker of this process follows at once
+	wasMaster bool        // the previous Broker of this process was master
 }
 
 // lockedRand makes Deps.Rand safe for concurrent use.

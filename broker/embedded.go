@@ -39,15 +39,24 @@ func (b *Broker) HostFor(client netip.Addr) string {
 // Guard returns the guard that authenticates and authorizes clients, or nil if access control is disabled.
 func (b *Broker) Guard() *access.Guard { return b.auth.Enforcer() }
 
+// withMetadata returns the current Broker or, while that is loading its metadata after a role change, the previous one.
+func (m *Member) withMetadata() *Broker {
+	b := m.current.Load()
+	if previous := m.lastReady.Load(); previous != nil && !b.lifecycle.opened.Load() && m.restarting.Load() {
+		return previous
+	}
+	return b
+}
+
 func (m *Member) Topic(name string) (*protocol.TopicConfig, bool) {
-	return m.current.Load().Topic(name)
+	return m.withMetadata().Topic(name)
 }
 func (m *Member) Group(name string) (*protocol.GroupConfig, bool) {
-	return m.current.Load().Group(name)
+	return m.withMetadata().Group(name)
 }
 func (m *Member) Name() string                     { return m.current.Load().Name() }
 func (m *Member) IsMaster() bool                   { return m.current.Load().IsMaster() }
 func (m *Member) ToldAddr() string                 { return m.current.Load().ToldAddr() }
-func (m *Member) NameServers() []string            { return m.current.Load().NameServers() }
+func (m *Member) NameServers() []string            { return m.withMetadata().NameServers() }
 func (m *Member) HostFor(client netip.Addr) string { return m.current.Load().HostFor(client) }
-func (m *Member) Guard() *access.Guard             { return m.current.Load().Guard() }
+func (m *Member) Guard() *access.Guard             { return m.withMetadata().Guard() }

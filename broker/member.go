@@ -57,6 +57,7 @@ type Member struct {
 	readyOnce  sync.Once
 	checkStore func() error // fails if this Broker must not take part in elections with its store
 
+	lastReady    atomic.Pointer[Broker]
 	ports        *switchover.Ports
 	restarting   atomic.Bool  // a Broker is stopping or has stopped for the next one, which is not ready yet
 	lastMasterMs atomic.Int64 // when this Broker's last epoch as master ended
@@ -184,6 +185,7 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 		return err
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
+	b.lifecycle.wasMaster = m.restarting.Load() && m.current.Load().IsMaster()
 	b.lifecycle.ports, b.lifecycle.restarts = m.ports, func() bool {
 		restarts := b.replication.Deposed() && ctx.Err() == nil
 		if restarts {
@@ -199,6 +201,7 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	g.Go(0, "ready", func(ctx context.Context) error {
 		select {
 		case <-b.Ready():
+			m.lastReady.Store(b)
 			m.restarting.Store(false)
 			m.readyOnce.Do(func() { close(m.ready) })
 			onReady()

@@ -141,6 +141,9 @@ func (b *Broker) newRegistrar(detectedIP string) *registrar.Registrar {
 func (b *Broker) runRegistration(ctx context.Context) error {
 	g := run.NewGroup(ctx)
 	b.replication.JoinCluster(ctx, g)
+	if b.lifecycle.wasMaster && !b.IsMaster() {
+		b.awaitSuccessor(ctx)
+	}
 	g.Go(0, "registrar", b.registrar.Run)
 	return g.Wait()
 }

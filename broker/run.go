@@ -39,7 +39,7 @@ func (b *Broker) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.replication.Close(), b.store.Close()) }()
-	defer b.client.Close()
+	defer b.closeClient()
 	if err = b.loadTables(ctx); err == nil {
 		err = b.replication.Recover(ctx)
 	}

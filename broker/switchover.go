@@ -9,6 +9,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	"rocketd/broker/internal/switchover"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -45,6 +47,29 @@ func (b *Broker) newGate(cfg *Config, isMaster bool) *switchover.Gate {
 func (b *Broker) pauseClients(ctx context.Context) (resume func()) {
 	b.gate.Pause(ctx)
 	return b.gate.Resume
+}
+
+// closeClient closes the connections to other servers. A NameServer drops the registration of a closed connection, so during a
+// change of the role they stay open until the next Brokers have registered.
+func (b *Broker) closeClient() {
+	if l := &b.lifecycle; l.ports != nil && l.restarts() {
+		l.ports.CloseLater(b.client)
+		return
+	}
+	_ = b.client.Close() // never fails
+}
+
+// awaitSuccessor delays the registration of a former master as a slave until the new master has registered. A client that
+// refreshed its route in between would have no master for 30 s.
+func (b *Broker) awaitSuccessor(ctx context.Context) {
+	const pollInterval = 50 * time.Millisecond
+	ctx, cancel := clockwork.WithTimeout(ctx, b.clock, switchover.MaxHold)
+	defer cancel()
+	for listed := true; listed && ctx.Err() == nil; {
+		members, _ := b.cluster.AllMembers(ctx) // without a NameServer there is nothing to wait for
+		listed = members[0] == b.ToldAddr()
+		run.Sleep(ctx, b.clock, pollInterval) // also after the last poll: the other NameServers may be a little behind
+	}
 }
 
 // Handle calls Broker.Handle on the current Broker. During a change of the role it waits for the next one.

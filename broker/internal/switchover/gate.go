@@ -183,6 +183,9 @@ func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
 	if c.Inline() {
 		return remoting.OffReader
 	}
+	if c.Request().IsOneway() {
+		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
+	}
 	g.held.Add(1)
 	defer g.held.Add(-1)
 	timeout := g.Clock.NewTimer(MaxHold)

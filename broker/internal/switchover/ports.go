@@ -7,7 +7,9 @@ package switchover
 
 import (
 	"errors"
+	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +31,12 @@ type Ports struct {
 
 	mu   sync.Mutex
 	open []*port
+	late []*lateClose
+}
+
+type lateClose struct {
+	timer clockwork.Timer
+	close func()
 }
 
 type port struct {
@@ -74,12 +82,32 @@ func (ps *Ports) Listen(addr string, restarts func() bool) (net.Listener, error)
 	return l, nil
 }
 
-// Close closes all ports, and the connections that no Broker serves.
-func (ps *Ports) Close() {
+// CloseLater closes a stopped Broker's client when the next Broker has had time to start and to find its master.
+func (ps *Ports) CloseLater(client io.Closer) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	l := new(lateClose)
+	l.close = func() {
+		_ = client.Close() // it has no requests left
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		ps.late = slices.DeleteFunc(ps.late, func(other *lateClose) bool { return other == l })
+	}
+	l.timer = ps.clock.AfterFunc(maxRestart+MaxHold, l.close)
+	ps.late = append(ps.late, l)
+}
+
+// Close closes all ports, and the connections that no Broker serves or uses.
+func (ps *Ports) Close() {
+	ps.mu.Lock()
 	for len(ps.open) > 0 {
 		ps.closeLocked(ps.open[0])
+	}
+	late := slices.Clone(ps.late)
+	ps.mu.Unlock()
+	for _, l := range late {
+		l.timer.Stop()
+		l.close()
 	}
 }
 

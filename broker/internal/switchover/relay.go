@@ -27,8 +27,9 @@ const (
 	requestTimeout = 15 * time.Second
 	// pollTimeout exceeds the longest long poll.
 	pollTimeout = 10*time.Minute + requestTimeout
-	// drainTimeout is how long a stopping slave waits for the responses to the writes that it has relayed.
-	drainTimeout = 200 * time.Millisecond
+	// drainTimeout is the age up to which a stopping slave waits for the response to a relayed write. A master that is
+	// changing its role rejects the write only after its restart.
+	drainTimeout = time.Second
 	maxOrderWait = time.Second
 )
 
@@ -77,10 +78,15 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 		run.Spawn("relayed long poll", func() { g.relayPoll(ctx, c, s, &r) })
 		return remoting.Parked // so that it reserves no memory for its response
 	}
-	switch resp, err := g.deliver(context.WithoutCancel(ctx), s, &r, false); { // the client may disconnect after a one-way request
+	if r.cmd.IsOneway() {
+		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
+	}
+	switch resp, err := g.deliver(ctx, s, &r, false); {
 	case err == nil:
 		clientrelay.CopyResponse(c, resp)
 		return complete()
+	case ctx.Err() != nil: // the client has given up, and may have sent the message again
+		return ctx.Err()
 	case errors.Is(err, errNoMaster):
 		return nil
 	case errors.Is(err, errDraining):
@@ -127,16 +133,6 @@ func (g *Gate) relayPoll(ctx context.Context, c *remoting.Call, s *session, r *r
 func (g *Gate) deliver(ctx context.Context, s *session, r *request, poll bool) (*protocol.Command, error) {
 	upstream := g.acquire(s)
 	defer g.release(s)
-	timeout, grace := requestTimeout, drainTimeout
-	if poll {
-		timeout, grace = pollTimeout, 0
-	}
-	ctx, cancel := clockwork.WithTimeout(ctx, g.Clock, timeout)
-	defer cancel()
-	defer context.AfterFunc(g.draining, func() {
-		run.Sleep(ctx, g.Clock, grace)
-		cancel()
-	})()
 	for deadline := g.Clock.Now().Add(MaxHold); g.draining.Err() == nil; run.Sleep(ctx, g.Clock, RetryInterval) {
 		addr, wait := g.master()
 		if !wait || ctx.Err() != nil || g.Clock.Now().After(deadline) {
@@ -146,21 +142,37 @@ func (g *Gate) deliver(ctx context.Context, s *session, r *request, poll bool) (
 			continue
 		}
 		master, err := g.join(ctx, s, upstream, addr)
-		if err != nil {
+		if err != nil || ctx.Err() != nil {
 			continue
 		}
 		began := g.Clock.Now()
-		switch resp, err := master.Call(ctx, g.forMaster(r)); {
+		switch resp, err := g.call(ctx, master, r, poll); {
 		case err == nil && !NotServed(resp):
 			return resp, nil
 		case err != nil && !poll:
-			_ = master.Close()
+			if ctx.Err() == nil {
+				_ = master.Close() // it may be stalled
+			}
 			return nil, err
 		case err != nil:
 			deadline = deadline.Add(g.Clock.Since(began))
 		}
 	}
 	return nil, errDraining
+}
+
+func (g *Gate) call(ctx context.Context, master remoting.Peer, r *request, poll bool) (*protocol.Command, error) {
+	timeout, grace, began := requestTimeout, drainTimeout, g.Clock.Now()
+	if poll {
+		timeout, grace = pollTimeout, 0
+	}
+	ctx, cancel := clockwork.WithTimeout(ctx, g.Clock, timeout)
+	defer cancel()
+	defer context.AfterFunc(g.draining, func() {
+		run.Sleep(ctx, g.Clock, grace-g.Clock.Since(began))
+		cancel()
+	})()
+	return master.Call(ctx, g.forMaster(r))
 }
 
 func (g *Gate) acquire(s *session) *remoting.Client {

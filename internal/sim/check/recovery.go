@@ -6,6 +6,7 @@ package check
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"rocketd/internal/sim/history"
@@ -23,11 +24,19 @@ func (c *checker) healthy(from, to time.Duration) bool {
 	return !slices.ContainsFunc(c.Faults, func(f history.Fault) bool { return overlaps(f, from-recoveryTime, to) })
 }
 
+// mustAccept is healthy for a send. Producers do not notice electMaster, unless they have shortened their timeout.
+func (c *checker) mustAccept(send *history.Op) bool {
+	return !slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
+		unnoticed := f.Effect == history.Switch && !strings.HasSuffix(send.Client, history.ShortTimeout)
+		return !unnoticed && overlaps(f, send.Start-recoveryTime, send.End)
+	})
+}
+
 // checkRecovery verifies that the cluster serves clients after the faults. It reports whether all queues could be read,
 // without which the history does not show what is lost.
 func (c *checker) checkRecovery() bool {
 	for _, op := range c.byKind[history.Send] {
-		if !succeeded(op) && op.End != history.Never && c.healthy(op.Start, op.End) {
+		if !succeeded(op) && op.End != history.Never && c.mustAccept(op) {
 			c.report(Unavailable, op, "was not accepted by a healthy cluster: %s", op.Detail)
 		}
 	}

@@ -32,6 +32,9 @@ func (c *cluster) checkDurable(r workload.Record) {
 	if r.Delivered && !elected {
 		return
 	}
+	if current := master.group.master; elected && current != nil && !c.hasRecord(master, r, true) {
+		master = current // a slave has relayed the request
+	}
 	required, copies := c.requiredCopies(r), 1
 	for _, h := range master.group.replicas {
 		if copies < required && h != master && c.hasRecord(h, r, elected) {

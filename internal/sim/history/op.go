@@ -47,6 +47,9 @@ const (
 // SwitchGroup moves the group Subject to the other cluster.
 const SwitchGroup Kind = "switch-group"
 
+// ShortTimeout ends the name of a client whose requests time out after 1 s.
+const ShortTimeout = "impatient"
+
 // Outcome is what the client knows about the effect of an operation.
 type Outcome string
 

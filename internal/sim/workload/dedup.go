@@ -4,12 +4,16 @@
 
 package workload
 
-import "time"
+import (
+	"time"
+
+	"rocketd/internal/sim/history"
+)
 
 func dedup(l *load) {
 	l.watch(1, "+duplicate.window.seconds=600")
 	l.spawn("producer", func(c *client) {
-		impatient := l.newClient("impatient") // it retries while the first attempt still waits for a disk or a slave
+		impatient := l.newClient(history.ShortTimeout) // it retries while the first attempt still waits for a disk or a slave
 		impatient.ctx, impatient.route, impatient.timeout = c.ctx, c.route, time.Second
 		c.produce(200*time.Millisecond, func(c *client) { sendWithRetry(pick(c.random, c, impatient)) })
 	})

@@ -24,8 +24,8 @@ func popLatest(l *load) {
 		// With its own tag, the group's first pop returns nothing, and so leaves no checkpoint in the commit log.
 		tag := pick(c.random, "", group, group)
 		missing := map[string]bool{}
-		popOnce := func() response {
-			all, r := c.pop(q.Broker, protocol.PopHeader{ConsumerGroup: group, InitMode: protocol.PopInitMax, InvisibleMs: 10000,
+		popOnce := func(broker string) response {
+			all, r := c.pop(broker, protocol.PopHeader{ConsumerGroup: group, InitMode: protocol.PopInitMax, InvisibleMs: 10000,
 				ExpressionType: "TAG", Expression: tag})
 			for _, p := range all {
 				delete(missing, p.Subject)
@@ -33,7 +33,7 @@ func popLatest(l *load) {
 			}
 			return r
 		}
-		first := popOnce()
+		first := popOnce(q.Broker)
 		since := l.env.History.Now()
 		if first.ok() || first.Code == protocol.PollingTimeout || first.Code == protocol.PullNotFound {
 			for range 2 { // a new group also gets the last message before its start
@@ -46,7 +46,10 @@ func popLatest(l *load) {
 		l.env.History.Subscribe(history.Subscription{Group: group, Topic: l.topic, Tag: tag, Pop: true, Since: since, Until: l.env.History.Now()})
 		go func() {
 			for c.sleep(c.upTo(15 * time.Second)); len(missing) > 0; {
-				popOnce()
+				popOnce(q.Broker)
+				if l.env.History.Now()-since > time.Minute { // an acting master forwards a retry to another replica group
+					popOnce(pick(c.random, l.env.Brokers...))
+				}
 			}
 		}()
 	})

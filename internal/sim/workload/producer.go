@@ -62,5 +62,9 @@ func sendPlain(c *client) { c.send(c.newMessage()) }
 
 // sendProbe sends a message that is not recorded. Its success shows that addr is the current master.
 func (c *client) sendProbe(addr string, size int) response {
-	return c.call(addr, c.sendRequest(&outgoing{Op: history.Op{Queue: history.Queue{Topic: probeTopic}}, body: make([]byte, size)}))
+	r := c.call(addr, c.sendRequest(&outgoing{Op: history.Op{Queue: history.Queue{Topic: probeTopic}}, body: make([]byte, size)}))
+	if storeHost, _, _ := message.ParseOffsetMsgID(r.text("msgId")); r.ok() && storeHost.String() != addr {
+		r.Command = &protocol.Command{Code: protocol.SystemBusy, Remark: "relayed to " + storeHost.String()}
+	}
+	return r
 }
