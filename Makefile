@@ -205,7 +205,7 @@ bench-ha:
 	go -C conformance build -o ../build/ ./bench/habench
 	build/habench -bin build $(HABENCH)
 
-# Compares failover time and replicated sends in controller mode and DLedger groups with Apache RocketMQ, and updates
+# Compares failover time, replicated sends and the pauses that official clients see with Apache RocketMQ, and updates
 # docs/reference/component-benchmarks.md.
 .PHONY: bench-failover
 bench-failover:

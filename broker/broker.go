@@ -152,7 +152,7 @@ type lifecycle struct {
 	// A Member sets these; otherwise they are zero.
 	ports     *switchover.Ports
 	restarts  func() bool // reports whether the next Broker of this process follows at once
-	wasMaster bool        // the previous Broker of this process was master
+	wasMaster bool        // this process was master a moment ago
 }
 
 // lockedRand makes Deps.Rand safe for concurrent use.

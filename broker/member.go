@@ -185,7 +185,7 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 		return err
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
-	b.lifecycle.wasMaster = m.restarting.Load() && m.current.Load().IsMaster()
+	b.lifecycle.wasMaster = m.deps.Clock.Since(time.UnixMilli(m.lastMasterMs.Load())) < switchover.MaxHold
 	b.lifecycle.ports, b.lifecycle.restarts = m.ports, func() bool {
 		restarts := b.replication.Deposed() && ctx.Err() == nil
 		if restarts {

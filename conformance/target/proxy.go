@@ -85,14 +85,25 @@ func (c *Cluster) UseLocalProxy() {
 // keys are added to rmq-proxy.json. The Server's address is the remoting port.
 func (c *Cluster) StartRemotingProxy(t testing.TB, kind Kind, keys map[string]any) *Server {
 	t.Helper()
-	port, err := FreePort()
+	s, err := c.AddRemotingProxy(kind, keys)
 	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Kill()) })
+	return s
+}
+
+// AddRemotingProxy is StartRemotingProxy for a caller that stops the Proxy. The gRPC port follows the remoting port.
+func (c *Cluster) AddRemotingProxy(kind Kind, keys map[string]any) (*Server, error) {
+	port, err := FreePort()
+	if err != nil {
+		return nil, err
+	}
 	all := map[string]any{"rocketMQClusterName": "DefaultCluster", grpcServerPort: port + 1, "remotingListenPort": port, "remotingAccessAddr": "127.0.0.1"}
 	maps.Copy(all, keys)
 	text, err := json.Marshal(all)
-	require.NoError(t, err)
 	name := filepath.Join(c.Home, fmt.Sprintf("proxy-%d", port))
-	require.NoError(t, os.WriteFile(name+".json", text, 0o644))
+	if err := errors.Join(err, os.WriteFile(name+".json", text, 0o644)); err != nil {
+		return nil, err
+	}
 	s := &Server{Addr: fmt.Sprintf("127.0.0.1:%d", port), launch: func() (running, error) {
 		if kind != Java {
 			return binary(c.Home, "mqproxy", "-n", c.Names.Addr, "-pc", name+".json")
@@ -104,10 +115,8 @@ func (c *Cluster) StartRemotingProxy(t testing.TB, kind Kind, keys map[string]an
 		return Spawn(JavaCommand(c.Home, filepath.Join(jars, "*"), FastJVM("512m"), "org.apache.rocketmq.proxy.ProxyStartup",
 			"-pm", "cluster", "-n", c.Names.Addr, "-pc", name+".json"), name+".out")
 	}}
-	require.NoError(t, s.Start())
-	t.Cleanup(func() { require.NoError(t, s.Kill()) })
 	c.remotingProxy = s.Addr
-	return s
+	return s, s.Start()
 }
 
 // AddProxy starts a standalone rocketd Proxy (mqproxy) for the cluster on a free port. The caller stops it.

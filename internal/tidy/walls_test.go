@@ -59,6 +59,7 @@ var ours = map[string][]string{
 	"internal/queuemap":    {"compat"},
 	"internal/webhook":     {},
 	"internal/inneruser":   {"protocol", "remoting"},
+	"internal/clientrelay": {"protocol", "remoting"},
 	"internal/acl":         {"protocol"},
 	"internal/raftnode":    {"compat", "vfs"},
 	"internal/controller":  {"access", "certs", "compat", "link", "namesrv", "protocol", "remoting", "vfs", "web", "internal/raftnode", "internal/settings"},
@@ -79,7 +80,7 @@ var ours = map[string][]string{
 }
 
 // everywhere may be imported by any of our packages.
-var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/hold", "internal/rocksdb/pending"}
+var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/hold", "internal/rocksdb/pending", "internal/clientrelay"}
 
 // libraries that only the named folders may import.
 var libraries = map[string][]string{

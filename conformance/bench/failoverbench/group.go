@@ -25,8 +25,9 @@ import (
 type mode string
 
 const (
-	controllerMode mode = "controller mode, 2 Brokers"
-	dledgerMode    mode = "DLedger, 3 Brokers"
+	votersMode     mode = "`electionVoters`"
+	controllerMode mode = "controller mode"
+	dledgerMode    mode = "DLedger"
 
 	brokerName = "failoverbench"
 	// probeInterval is the resolution of the failover time.
@@ -36,8 +37,11 @@ const (
 type group struct {
 	mode        mode
 	kind        target.Kind
+	size        int
+	keys        map[string]string // added to those of the mode
 	cluster     *target.Cluster
-	controllers *target.Controllers // nil for DLedger
+	controllers *target.Controllers // nil in the other modes
+	proxy       *target.Server      // may be nil
 	members     []*target.Server
 	master      *target.Server
 	killed      *target.Server // the former master, until it is restarted
@@ -52,17 +56,21 @@ func (g *group) start() (err error) {
 	if err := g.cluster.Broker.Stop(); err != nil {
 		return err
 	}
-	size, keys, err := g.configure()
+	keys, err := g.configure()
 	if err != nil {
 		return err
 	}
-	g.members = make([]*target.Server, size)
-	errs := make([]error, size)
+	maps.Copy(keys, g.keys)
+	g.members = make([]*target.Server, g.size)
+	errs := make([]error, g.size)
 	var starts sync.WaitGroup
-	for i := range size {
+	for i := range g.size {
 		own, id := maps.Clone(keys), fmt.Sprint("n", i)
-		if g.mode == dledgerMode {
+		switch g.mode {
+		case dledgerMode:
 			own["dLegerSelfId"] = id
+		case votersMode:
+			own["brokerId"] = fmt.Sprint(i + 1)
 		}
 		starts.Go(func() { g.members[i], errs[i] = g.cluster.AddMaster(g.kind, id, own) })
 	}
@@ -76,31 +84,36 @@ func (g *group) start() (err error) {
 	return g.awaitInSync()
 }
 
-// configure returns the number of Brokers and their keys, which make Java as durable as it can be in this mode.
-func (g *group) configure() (size int, keys map[string]string, err error) {
+// configure returns the Brokers' keys, which make Java as durable as it can be in this mode.
+func (g *group) configure() (keys map[string]string, err error) {
 	keys = map[string]string{"brokerName": brokerName, "brokerId": "-1", "flushDiskType": "SYNC_FLUSH", "brokerFastFailureEnable": "false"}
 	if g.mode == controllerMode {
 		if g.controllers, err = target.StartControllers(g.kind, g.cluster.Home, 1, nil); err != nil {
-			return 0, nil, err
+			return nil, err
 		}
 		maps.Copy(keys, map[string]string{"enableControllerMode": "true", "controllerAddr": g.controllers.Addr(), "brokerRole": "SLAVE", "allAckInSyncStateSet": "true"})
-		return 2, keys, nil
+		return keys, nil
 	}
-	peers := ""
-	for i := range 3 {
+	peers, voters := "", ""
+	for i := range g.size {
 		port, err := target.FreePort()
 		if err != nil {
-			return 0, nil, err
+			return nil, err
 		}
 		peers += fmt.Sprintf(";n%d-127.0.0.1:%d", i, port)
+		voters += fmt.Sprintf(";%d@127.0.0.1:%d", i+1, port)
+	}
+	if g.mode == votersMode {
+		keys["electionVoters"] = voters[1:]
+		return keys, nil
 	}
 	maps.Copy(keys, map[string]string{"enableDLegerCommitLog": "true", "dLegerGroup": brokerName, "dLegerPeers": peers[1:], "brokerId": "0"})
-	return 3, keys, nil
+	return keys, nil
 }
 
 // close kills the servers. keep leaves their files for a diagnosis.
 func (g *group) close(keep bool) (err error) {
-	for _, m := range g.members {
+	for _, m := range append(g.members, g.proxy) {
 		if m != nil {
 			err = errors.Join(err, m.Kill())
 		}
@@ -185,6 +198,7 @@ func firstAcknowledged(brokers []*target.Server) (master *target.Server, at time
 func probe(b *target.Server) error {
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: "probes", Topic: "Probe", DefaultTopic: message.DefaultTopic, DefaultTopicQueueNums: 1})
 	req.Body = []byte("probe")
+	req.SetField("relayedFor", "") // so that a slave does not relay it
 	return call(b, req, nil)
 }
 
@@ -232,22 +246,25 @@ func (g *group) checkOffsets() error {
 	return nil
 }
 
-func (g *group) checkSyncStateSet() error {
-	source := g.master
-	switch {
-	case g.controllers != nil:
+// syncState returns the group's SyncStateSet, and the server that manages it.
+func (g *group) syncState() (state protocol.SyncState, source *target.Server, err error) {
+	if source = g.master; g.controllers != nil {
 		source = g.controllers.Members[0]
-	case g.kind == target.Java:
-		return nil // DLedger has no SyncStateSet
 	}
 	req := protocol.NewRequest[protocol.Empty](protocol.ControllerGetSyncStateData, nil)
 	req.Body = []byte(`["` + brokerName + `"]`)
 	var states protocol.SyncStates
-	if err := call(source, req, &states); err != nil {
-		return err
+	err = call(source, req, &states)
+	return states.ReplicasInfoTable[brokerName], source, err
+}
+
+func (g *group) checkSyncStateSet() error {
+	if g.kind == target.Java && g.mode == dledgerMode {
+		return nil // DLedger has no SyncStateSet
 	}
-	if n := len(states.ReplicasInfoTable[brokerName].InSyncReplicas); n != len(g.members) {
+	state, _, err := g.syncState()
+	if n := len(state.InSyncReplicas); err == nil && n != len(g.members) {
 		return fmt.Errorf("%d of %d replicas are in sync", n, len(g.members))
 	}
-	return nil
+	return err
 }

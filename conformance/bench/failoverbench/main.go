@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command failoverbench compares controller mode and DLedger groups in rocketd and Apache RocketMQ 5.5.1: replicated
-// sends per second, and the time from kill -9 of the master to the first acknowledged send. One group runs at a time.
+// Command failoverbench compares replica groups of rocketd and Apache RocketMQ 5.5.1: replicated sends per second, the time
+// from kill -9 of the master to the first acknowledged send, and the pauses that official clients see.
 // It updates docs/reference/component-benchmarks.md. `make bench-failover` builds and runs it.
 package main
 
@@ -10,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -25,6 +26,10 @@ var (
 	warmUp   = flag.Duration("warm-up", 20*time.Second, "duration of the warm-up load on a Java group")
 	duration = flag.Duration("d", 3*time.Second, "duration of each measured load")
 	heap     = flag.String("heap", "2g", "heap of each Java Broker")
+	part     = flag.String("part", "", "servers or pauses; empty: both")
+	modes    = flag.String("modes", "", "measure pauses only in the modes whose name contains this text, and update no page")
+	only     = flag.String("events", "", "measure pauses only for the events whose name contains this text, and update no page")
+	keep     = flag.Bool("keep", false, "keep the servers' logs and stores")
 	doc      = flag.String("doc", "docs/reference/component-benchmarks.md", "page to update; empty: only print the results")
 )
 
@@ -40,6 +45,48 @@ func main() {
 }
 
 func run() error {
+	if *part != "" && *part != "servers" && *part != "pauses" {
+		return fmt.Errorf("-part %s: must be servers or pauses", *part)
+	}
+	if *part != "pauses" {
+		if err := compareServers(); err != nil || *part != "" {
+			return err
+		}
+	}
+	return comparePauses()
+}
+
+func comparePauses() error {
+	var tables []string
+	for i, m := range []mode{votersMode, controllerMode, dledgerMode, controllerMode} {
+		kind := target.Binary
+		if i == 3 {
+			kind = target.Java
+		}
+		if kind == target.Java && !*withJava || !strings.Contains(fmt.Sprint(kind, " ", m), *modes) {
+			continue
+		}
+		table, err := measurePauses(m, kind)
+		if err != nil {
+			return fmt.Errorf("%s, %s: %w", m, kind, err)
+		}
+		tables = append(tables, table)
+	}
+	if *doc == "" || !*withJava || *modes+*only != "" {
+		return nil
+	}
+	return docpage.Insert(*doc, "bench-failover FAILOVERBENCH=-part=pauses", strings.Join(tables, "\n"))
+}
+
+// sizeOf is the smallest group that can fail over.
+func sizeOf(m mode) int {
+	if m == controllerMode {
+		return 2
+	}
+	return 3
+}
+
+func compareServers() error {
 	page := fmt.Sprintf("Medians of %d rounds, with their range. Each Java Broker has a heap of %s, and the group a warm-up of %v.\n\n", *count, rounds.Heap(*heap), rounds.Seconds(*warmUp)) +
 		rounds.Header("Measurement", "rocketd", "Java", "rocketd / Java")
 	details := rounds.Header("", "rocketd", "Java", "rocketd / Java", "goal")
@@ -58,8 +105,9 @@ func run() error {
 			fmt.Print(details)
 			return err
 		}
-		row(string(m)+": `kill -9` of the master to the first acknowledged send, s", ours.failover, java.failover, "ratio <= 0.5")
-		row(string(m)+": replicated sends, messages/s", ours.rate, java.rate, "ratio >= 2.5")
+		name := fmt.Sprintf("%s, %d Brokers", m, sizeOf(m))
+		row(name+": `kill -9` of the master to the first acknowledged send, s", ours.failover, java.failover, "ratio <= 0.5")
+		row(name+": replicated sends, messages/s", ours.rate, java.rate, "ratio >= 2.5")
 	}
 	fmt.Print(details)
 	if *doc == "" || !*withJava {
@@ -69,7 +117,7 @@ func run() error {
 }
 
 func measure(m mode, kind target.Kind) (r result, err error) {
-	g, began := &group{mode: m, kind: kind}, time.Now()
+	g, began := &group{mode: m, kind: kind, size: sizeOf(m)}, time.Now()
 	defer func() {
 		if err = errors.Join(err, g.close(err != nil)); err != nil {
 			err = fmt.Errorf("%s, %s: %w", m, kind, err)

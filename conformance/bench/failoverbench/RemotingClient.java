@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.common.message.Message;
+
+/** A producer and a push consumer with default settings. Arguments: address, topic. clients.go reads the output. */
+public class RemotingClient {
+    public static void main(String[] args) throws Exception {
+        String topic = args[1];
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic);
+        consumer.setNamesrvAddr(args[0]);
+        consumer.subscribe(topic, "*");
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            messages.forEach(m -> System.out.println("delivered " + new String(m.getBody())));
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        consumer.start();
+        DefaultMQProducer producer = new DefaultMQProducer(topic + "-producer");
+        producer.setNamesrvAddr(args[0]);
+        producer.start();
+        for (int i = 0; ; i++) {
+            try {
+                SendStatus status = producer.send(new Message(topic, String.valueOf(i).getBytes())).getSendStatus();
+                System.out.println((status == SendStatus.SEND_OK ? "sent " : "failed ") + i);
+            } catch (Exception e) {
+                System.out.println("failed " + i);
+            }
+            Thread.sleep(50);
+        }
+    }
+}
