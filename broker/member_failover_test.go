@@ -276,3 +276,21 @@ func TestElectMasterRepeatsNoDelayedMessage(t *testing.T) {
 		require.Equal(t, 2, bytes.Count(second.commitLog(t), []byte("<delayed>")))
 	})
 }
+
+// PULL_OFFSET_MOVED would make a consumer drop the messages that it has received from the successor.
+func TestADeposedMasterMovesNoConsumerBack(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		c := g.staleClient(g.members[0], nil)
+		c.join("consumer", "G")
+		require.EqualValues(t, protocol.PullOffsetMoved, c.pull(3).Code)
+		g.partition(g.members[0])
+		var second *liveMember
+		testkit.Eventually(t, func() bool {
+			second = (&memberGroup{members: g.members[1:]}).elected()
+			return second != nil && g.send(second, "<two>") == nil
+		}, "another master takes over")
+		require.NoError(t, g.send(second, "<three>"))
+		require.EqualValues(t, protocol.SystemBusy, c.pull(3).Code)
+	})
+}

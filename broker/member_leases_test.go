@@ -77,7 +77,16 @@ func TestALiteDeliveryJustBeforeAShutdownKeepsItsInvisibleTime(t *testing.T) {
 func TestASlaveGrantsNoQueueLocks(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)
-		_, err := g.call(g.members[1], remotingtest.Request(protocol.LockBatchMQ, "", `{"consumerGroup":"G","clientId":"x","mqSet":[{"topic":"T"}]}`))
+		lock := func(m *liveMember, client string) (string, error) {
+			return g.admin(m, protocol.LockBatchMQ, "", `{"consumerGroup":"G","clientId":"`+client+`","mqSet":[{"topic":"T"}]}`)
+		}
+		held, _ := lock(g.members[1], "x")
+		require.Contains(t, held, `"topic":"T"`, "the master grants it")
+		held, _ = lock(g.members[0], "y")
+		require.JSONEq(t, `{"lockOKMQSet":[]}`, held)
+		g.partition(g.members[1])
+		time.Sleep(time.Second)
+		_, err := lock(g.members[1], "y")
 		require.ErrorContains(t, err, "is a slave")
 	})
 }

@@ -153,6 +153,12 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	if code == protocol.PullOffsetMoved && !cfg.OffsetCheckInSlave {
 		code = b.replication.OffsetMovedCode()
 	}
+	if code == protocol.PullOffsetMoved && h.QueueOffset > batch.MaxOffset {
+		if err := b.replication.CheckStillMaster(); err != nil { // the consumer would drop what it has received from a successor
+			batch.Release()
+			return nil, err
+		}
+	}
 	b.positions.Pulled(client, h, code, batch.NextOffset)
 	if code == protocol.Success {
 		result.SuggestWhichBrokerID = b.suggestedBrokerID(cfg, group, batch.LastPhyOffset)

@@ -114,6 +114,7 @@ func (c *client) reset() impact {
 	return seen
 }
 
+// startJava returns when the client has sent a message, because JVMs that start together can time out.
 func (c *client) startJava(jars, class, home, addr, topic string) error {
 	classes, err := target.ClassPath(jars, filepath.Join(sourceDir, class+".java"))
 	if err != nil {
@@ -138,6 +139,9 @@ func (c *client) startJava(jars, class, home, addr, topic string) error {
 			c.record(event, body)
 		}
 	}()
+	if !settle([]*client{c}) {
+		return fmt.Errorf("%s does not send and receive; its log is in %s", c.name, home)
+	}
 	return nil
 }
 
