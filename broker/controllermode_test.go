@@ -194,7 +194,7 @@ func TestAGroupServesWithoutControllers(t *testing.T) {
 		master.stop()
 		g.start(master)
 		testkit.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(master.CheckReady()), "no controller is reachable") }, "it waits")
-		require.ErrorContains(t, g.send(master, "<rejected>"), "code 2")
+		require.ErrorContains(t, g.send(master, "<rejected>"), "REJECTREQUEST")
 		g.startController()
 		last := g.master("<four>")
 		require.Contains(t, string(last.commitLog(t)), "<three>")

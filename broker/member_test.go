@@ -267,7 +267,7 @@ func TestAnotherMasterTakesOver(t *testing.T) {
 		first := g.members[0]
 		for _, m := range g.members[1:] {
 			testkit.Eventually(t, func() bool { return bytes.Contains(m.commitLog(t), []byte("<one>")) }, "the slaves replicate the message")
-			require.ErrorContains(t, g.send(m, "<rejected>"), "code 2")
+			require.ErrorContains(t, g.send(m, "<rejected>"), "REJECTREQUEST")
 		}
 		first.stop()
 		began := time.Now()

@@ -272,7 +272,7 @@ func TestASlaveWithoutAMasterHoldsRequestsOnlyBriefly(t *testing.T) {
 		testkit.Eventually(t, func() bool { return g.members[1].current.Load().replication.RelayTarget() == "" }, "it has lost its master")
 		for _, limit := range []time.Duration{2100 * time.Millisecond, time.Millisecond} {
 			began := time.Now()
-			require.Contains(t, c.send("T", "rejected").Remark, "REJECTREQUEST")
+			require.Contains(t, c.send("T", "rejected").Remark, "start flow control")
 			require.Less(t, time.Since(began), limit)
 		}
 		g.partition(nil)

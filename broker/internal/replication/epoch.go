@@ -172,6 +172,15 @@ func (n *node) removeEpochFile() error {
 	return errors.Join(n.FS.Remove(n.epochFile()), n.FS.SyncDir(n.ElectionDir()))
 }
 
+// lowerEnd must precede a truncation to end. Otherwise a start after a crash would take the truncation for a loss.
+func (n *node) lowerEnd(fsys vfs.FS, file *election.EpochFile, end int64) error {
+	if file.End <= end {
+		return nil
+	}
+	file.End = end
+	return file.Save(fsys, n.epochFile())
+}
+
 func (n *node) truncateWithBackup(s *store.Store, from int64) error {
 	end := s.Marks().Appended
 	backup := path.Join(n.ElectionDir(), fmt.Sprintf("cut-%020d-before-reign-%d", from, n.epoch.state.Reign))

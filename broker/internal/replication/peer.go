@@ -171,8 +171,7 @@ func (n *node) dropFiller(recordEnd int64) error {
 		if len(file.History) > 0 && (n.isRaftGroup() || file.History.Last() == n.epoch.state.Reign) {
 			return nil
 		}
-		file.End = min(file.End, recordEnd) // or the next start would take the truncation for a loss
-		if err := file.Save(n.FS, n.epochFile()); err != nil {
+		if err := n.lowerEnd(n.FS, file, recordEnd); err != nil {
 			return err
 		}
 		return n.store.TruncateTo(recordEnd)

@@ -163,11 +163,8 @@ func (r *raftMode) truncateToEpoch(s *store.Store, file *election.EpochFile, div
 	if own := file.History; len(own) == 0 || r.epoch.state.Reign <= own.Last() || divergence >= s.Marks().Appended {
 		return nil
 	}
-	if file.End > divergence { // or a start after a crash would take the truncation for a loss
-		file.End = divergence
-		if err := file.Save(s.Files(), r.epochFile()); err != nil {
-			return err
-		}
+	if err := r.lowerEnd(s.Files(), file, divergence); err != nil {
+		return err
 	}
 	return r.truncateWithBackup(s, divergence)
 }

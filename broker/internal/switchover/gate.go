@@ -223,7 +223,7 @@ func complete() error { return remoting.Detach(func() (any, error) { return nil,
 
 func notServed(c *remoting.Call) error {
 	c.SetField(notServedField, "true")
-	return protocol.Errorf(protocol.SystemBusy, "the master of this replica group is changing")
+	return protocol.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, the master of this replica group is changing")
 }
 
 // NotServed reports whether a request has had no effect, because the master is changing.

@@ -12,18 +12,16 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 
+	"rocketd/internal/handover"
 	"rocketd/internal/sim/history"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
-
-const queueEntryBytes = 20
 
 func (c *cluster) commitLogDir(h *host) string {
 	if c.plan.Mode == history.DLedger {
@@ -113,9 +111,9 @@ func readQueues(files *vfs.Mem, dir string, entries map[int64]string) error {
 		base, _ := strconv.ParseInt(child.Name, 10, 64)
 		data, readErr := vfs.ReadFile(files, name)
 		err = errors.Join(err, readErr)
-		for at := 0; at+queueEntryBytes <= len(data); at += queueEntryBytes {
-			if size := binary.BigEndian.Uint32(data[at+8:]); size > 0 && size < math.MaxInt32 { // neither unwritten nor blank
-				entries[int64(binary.BigEndian.Uint64(data[at:]))] = fmt.Sprint(dir, "@", (base+int64(at))/queueEntryBytes)
+		for at := 0; at+handover.EntryBytes <= len(data); at += handover.EntryBytes {
+			if size := binary.BigEndian.Uint32(data[at+8:]); size > 0 && size != handover.BlankSize {
+				entries[int64(binary.BigEndian.Uint64(data[at:]))] = fmt.Sprint(dir, "@", (base+int64(at))/handover.EntryBytes)
 			}
 		}
 	}
