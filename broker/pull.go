@@ -9,7 +9,7 @@
 // Deviations: a request with requestSource 1 and no client id is served normally, where Java never responds; a consumer
 // that is ahead of a slave long-polls there while the master is down, where Java makes it retry immediately; a request
 // is parked for at most 10 min; a client whose tag subscription is newer than its last heartbeat gets messages
-// unfiltered.
+// unfiltered, as does one that has not sent a heartbeat to a restarted elected master.
 
 package broker
 
@@ -331,15 +331,18 @@ var subscribeAll = protocol.SubscriptionData{SubString: protocol.SubscribeAll, E
 
 func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protocol.PullHeader, group *protocol.GroupConfig) (*protocol.SubscriptionData, error) {
 	members, ok := b.clients.Consumers.Group(h.ConsumerGroup)
-	if !ok || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
+	if !ok && !b.servesBeforeHeartbeat(h, group) || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
 		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
 	}
-	if !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {
+	if ok && !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {
 		return nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenBroadcast, "the consumer group[%s] can not consume by broadcast way", h.ConsumerGroup), "mqadmin updateSubGroup -d true allows it")
 	}
 	if b.groups.ForbiddenTable()[h.ConsumerGroup][h.Topic]&protocol.PermRead != 0 {
 		return nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenSubscription, "the consumer group[%s] is forbidden for topic[%s]", h.ConsumerGroup, h.Topic),
 			"allow it again with updateAndGetGroupReadForbidden of the Java admin API")
+	}
+	if !ok {
+		return &subscribeAll, nil
 	}
 	sub, ok := members.Subscription(h.Topic)
 	if !ok {
@@ -352,6 +355,14 @@ func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protoco
 		return nil, protocol.Errorf(protocol.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return sub, nil
+}
+
+// servesBeforeHeartbeat reports whether a pull from a group without members is served unfiltered, because this elected master's
+// process has just started. Java 4.x and Go consumers send a heartbeat only every 30 s, and filter by tag again anyway.
+func (b *Broker) servesBeforeHeartbeat(h *protocol.PullHeader, group *protocol.GroupConfig) bool {
+	const firstHeartbeatsMs = 35_000
+	return b.gate != nil && b.nowMs()-b.lifecycle.bootMs < firstHeartbeatsMs && filter.IsTag(h.ExpressionType) &&
+		(group.ConsumeBroadcastEnable || h.SysFlag&protocol.PullFlagCommitOffset != 0) // a broadcasting consumer commits nothing
 }
 
 // readError converts a failed store read into the error for the client.

@@ -335,3 +335,15 @@ func TestARoleChangeCreatesNoDirectoriesForLightQueues(t *testing.T) {
 		}
 	})
 }
+
+func TestARestartedMasterServesPullsBeforeTheFirstHeartbeat(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		c := g.staleClient(g.members[0], nil)
+		require.Len(t, messagesIn(t, c.pull(0)), 1)
+		sql := c.call(protocol.PullMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=1 queueOffset=0 expressionType=SQL92", "")
+		require.EqualValues(t, protocol.SubscriptionNotExist, sql.Code, "only the Broker can evaluate SQL92")
+		time.Sleep(35 * time.Second)
+		require.EqualValues(t, protocol.SubscriptionNotExist, c.pull(0).Code)
+	})
+}

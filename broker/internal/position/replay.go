@@ -103,10 +103,10 @@ func (l *loss) endReplay(r queueReader) {
 }
 
 // AwaitsHeartbeat reports whether a pull must be rejected because it comes from an unidentified member of a broadcast
-// group that may need a rewind.
+// group that may need a rewind. group is nil if it has no members, and may then be such a group.
 func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *session.GroupInfo, h *protocol.PullHeader) bool {
 	l := t.loss
-	if !l.persistent.Load() || group.MessageModel() != protocol.Broadcasting || isProxiedBroadcast(h) || group.ClientID(peerID) != "" {
+	if !l.persistent.Load() || isProxiedBroadcast(h) || group != nil && (group.MessageModel() != protocol.Broadcasting || group.ClientID(peerID) != "") {
 		return false
 	}
 	l.mu.Lock()
