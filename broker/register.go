@@ -131,6 +131,7 @@ func (b *Broker) newRegistrar(detectedIP string) *registrar.Registrar {
 		Online:      func() <-chan struct{} { return b.replication.Online() },
 		NeedsMaster: func() bool { return b.replication.SeeksMaster() },
 		Deposed:     func() bool { return b.replication.Deposed() },
+		ReplicaID:   func() int64 { return b.replication.ReplicaID() },
 		OnRegistered: func(result *protocol.RegisterBrokerResult, orderedTopics map[string]string) error {
 			b.replication.SetMaster(result)
 			return markOrdered(b.topics, orderedTopics)

@@ -26,6 +26,9 @@ type NameServerReport struct {
 	NoRoute  []Rejection `json:"noRoute"` // route queries for topics that do not exist
 }
 
+// ReplicaIDField is the extension field of REGISTER_BROKER with the id that an elected replica has in either role.
+const ReplicaIDField = "replicaId"
+
 // Member is a Broker that has registered with a NameServer, now or earlier.
 type Member struct {
 	Cluster string `json:"cluster"`

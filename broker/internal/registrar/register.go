@@ -2,8 +2,8 @@
 
 // register.go: REGISTER_BROKER(103), UNREGISTER_BROKER(104), BROKER_HEARTBEAT(904). The Broker registers at startup,
 // 10 s later, then every registerNameServerPeriod, and immediately when topics change.
-// Deviations: a NameServer removes a Broker whose connection closes, so the Broker then registers again, and tries to connect
-// every second. A rejected registration is retried after 5 s. Each NameServer has its own goroutine, so a slow one does not
+// Deviations: a NameServer removes a Broker whose connection closes, so the Broker then registers again
+// (triggers.go). A rejected registration is retried after 5 s. Each NameServer has its own goroutine, so a slow one does not
 // delay the others. Changes that occur during a registration are merged into the next one.
 
 package registrar
@@ -12,11 +12,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strconv"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -25,9 +27,12 @@ import (
 const (
 	secondRegistrationDelay = 10 * time.Second
 	retryInterval           = 5 * time.Second
-	reconnectInterval       = time.Second
-	findMasterInterval      = time.Second
 	unregisterTimeout       = 3 * time.Second
+	stopGrace               = time.Second
+
+	// The pause before a reconnect doubles up to a limit that is well below the time that a restarted NameServer waits.
+	minReconnectBackoff = 50 * time.Millisecond
+	maxReconnectBackoff = time.Second
 
 	// With manyTopics or more, a partial registration is followed by a full one at most every fullInterval (see
 	// fullIntervalOf), because registering 20,000 topics takes 200 ms.
@@ -45,55 +50,55 @@ func (r *Registrar) keepRegistered(ctx context.Context, ns *nameServer) error {
 	case <-ctx.Done():
 		return nil
 	}
-	period, registered := secondRegistrationDelay, false
-	for first := true; ; first = false {
+	period, backoff := secondRegistrationDelay, minReconnectBackoff
+	for first := true; ctx.Err() == nil; first = false {
 		timer, began := r.deps.Clock.NewTimer(period), r.deps.Clock.Now()
-		registered = r.tryRegister(ctx, ns, first) || registered && ctx.Err() != nil
-		switch {
+		switch r.tryRegister(ctx, ns, first); {
 		case ns.unreachable:
-			timer.Reset(reconnectInterval)
-		case !registered:
+			timer.Reset(backoff)
+		case !ns.registered:
 			timer.Reset(min(period, retryInterval))
-		case r.deps.NeedsMaster():
-			timer.Reset(min(period, findMasterInterval))
 		}
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			if registered && !r.deps.Deposed() {
-				r.unregister(context.WithoutCancel(ctx), ns)
-			}
+		cause := r.awaitTrigger(ctx, ns, timer.Chan())
+		timer.Stop()
+		if !ns.unreachable && r.deps.Clock.Since(began) >= maxReconnectBackoff {
+			backoff = minReconnectBackoff
+		}
+		switch cause {
+		case serverRemoved: // do not unregister: clients may still use the removed NameServer
 			return nil
-		case <-ns.removed: // do not unregister: clients may still use the removed NameServer
-			timer.Stop()
-			return nil
-		case <-ns.wake:
-			timer.Stop()
-		case <-ns.closed:
-			timer.Stop()
-			if wait := reconnectInterval - r.deps.Clock.Since(began); wait > 0 {
-				run.Sleep(ctx, r.deps.Clock, min(wait, reconnectInterval))
-			}
-		case <-timer.Chan():
+		case connectionLost:
+			run.Sleep(ctx, r.deps.Clock, backoff)
+		case timerExpired:
 			period = r.deps.Settings().Period
+		case otherTrigger:
+		}
+		if ns.unreachable || cause == connectionLost {
+			backoff = min(2*backoff, maxReconnectBackoff)
 		}
 	}
+	if ns.registered && !r.deps.Deposed() {
+		r.unregister(context.WithoutCancel(ctx), ns)
+	}
+	return nil
 }
 
 // tryRegister registers once. It logs only the first of consecutive successes or failures.
-func (r *Registrar) tryRegister(ctx context.Context, ns *nameServer, first bool) (registered bool) {
+func (r *Registrar) tryRegister(ctx context.Context, ns *nameServer, first bool) {
 	changes, wasHealthy := r.state(ns)
 	bounded, cancel := clockwork.WithTimeout(ctx, r.deps.Clock, r.deps.Settings().Timeout)
 	defer cancel()
 	closed, err := r.connect(bounded, ns)
 	if ns.unreachable = err != nil; err == nil {
-		err = r.register(bounded, ns, wasHealthy && closed == ns.closed) // over a new connection it needs all topics
+		finishing, cancel := r.withStopGrace(ctx)
+		defer cancel()
+		err = r.register(finishing, ns, wasHealthy && closed == ns.closed) // over a new connection it needs all topics
 	}
 	if ns.closed = nil; err == nil {
 		ns.closed = closed
 	}
-	if ctx.Err() != nil {
-		return err == nil
+	if ns.registered = err == nil || ns.registered && ctx.Err() != nil; ctx.Err() != nil {
+		return
 	}
 	r.record(ns, changes, err == nil)
 	switch {
@@ -102,7 +107,19 @@ func (r *Registrar) tryRegister(ctx context.Context, ns *nameServer, first bool)
 	case err == nil && !wasHealthy:
 		r.deps.Log.Info().Str("namesrv", ns.addr).Msg("registered with the NameServer")
 	}
-	return err == nil
+}
+
+// withStopGrace returns the context of a registration, which may continue for stopGrace after ctx has ended. The Broker
+// then knows whether it must unregister, and UNREGISTER_BROKER cannot overtake the registration.
+func (r *Registrar) withStopGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), r.deps.Clock, r.deps.Settings().Timeout)
+	unwatch := context.AfterFunc(ctx, func() {
+		if !r.deps.Deposed() {
+			run.Sleep(detached, clockwork.NewRealClock(), stopGrace) // a test's frozen clock must not block the shutdown
+		}
+		cancel()
+	})
+	return detached, func() { unwatch(); cancel() }
 }
 
 func (r *Registrar) connect(ctx context.Context, ns *nameServer) (closed <-chan struct{}, err error) {
@@ -177,6 +194,11 @@ func (r *Registrar) send(ctx context.Context, ns *nameServer, s *Settings, topic
 	}
 	req := protocol.NewRequest(protocol.RegisterBroker, &header)
 	req.Body = body
+	if r.deps.ReplicaID != nil {
+		if id := r.deps.ReplicaID(); id > 0 {
+			req.SetField(diagnostics.ReplicaIDField, strconv.FormatInt(id, 10))
+		}
+	}
 	if topics.deleted != nil {
 		names, _ := fastjson.Marshal(topics.deleted) // strings cannot fail
 		req.SetField(protocol.ExtDeletedTopics, string(names))
@@ -262,9 +284,13 @@ func (r *Registrar) sendHeartbeats(ctx context.Context, ns *nameServer) error {
 		}
 		s := r.deps.Settings()
 		bounded, cancel := clockwork.WithTimeout(ctx, r.deps.Clock, s.HeartbeatTimeout)
-		_ = r.deps.Client.Oneway(bounded, ns.addr, protocol.NewRequest(protocol.BrokerHeartbeat, &protocol.BrokerHeartbeatHeader{
-			ClusterName: s.Cluster, BrokerAddr: s.Addr, BrokerName: s.Name, BrokerID: &s.ID,
-		}))
+		_ = r.deps.Client.Oneway(bounded, ns.addr, heartbeatRequest(s))
 		cancel()
 	}
+}
+
+func heartbeatRequest(s *Settings) *protocol.Command {
+	return protocol.NewRequest(protocol.BrokerHeartbeat, &protocol.BrokerHeartbeatHeader{
+		ClusterName: s.Cluster, BrokerAddr: s.Addr, BrokerName: s.Name, BrokerID: &s.ID,
+	})
 }

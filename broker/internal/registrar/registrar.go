@@ -83,8 +83,9 @@ type Deps struct {
 	ChangedTopics func(counter int64) (changed Topics, known bool)
 
 	Online      func() <-chan struct{} // registration starts once this channel is closed
-	NeedsMaster func() bool            // true while a slave lacks its master's address; it then registers every second
+	NeedsMaster func() bool            // true while a slave is not connected to its master; it then registers every second
 	Deposed     func() bool            // true if a failover stops the Broker, which then skips unregistering
+	ReplicaID   func() int64           // if set, returns the id that a replica keeps when it is elected master, or 0
 
 	// OnRegistered receives each successful response, with the topics that the NameServer lists as ordered. An error
 	// fails the registration.
@@ -121,6 +122,7 @@ type nameServer struct {
 
 	closed      <-chan struct{} // closed when the connection of the last registration ends; nil if it has failed
 	unreachable bool            // the last registration failed to connect
+	registered  bool            // the last registration that the Broker's shutdown did not interrupt has succeeded
 
 	// Guarded by Registrar.mu.
 	changes uint64 // the number of topic changes that this NameServer has accepted

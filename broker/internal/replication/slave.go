@@ -159,9 +159,18 @@ func (s *slave) masterAddr() string { return s.masterAddrs().addr }
 
 func (s *slave) connected() bool { return s.client.State().Master != "" }
 
-// SeeksMaster reports whether this is a slave that has yet to learn its master's address from a NameServer.
+// SeeksMaster reports whether this is a slave that needs its master's address from a NameServer: it has none, or it is
+// disconnected, and the master may have moved.
 func (m *Manager) SeeksMaster() bool {
-	return m.slave != nil && m.epoch == nil && m.slave.master.Load() == nil
+	return m.slave != nil && m.epoch == nil && (m.slave.master.Load() == nil || !m.slave.connected())
+}
+
+// ReplicaID returns the id that identifies this Broker in elections, or 0 if its role is fixed.
+func (m *Manager) ReplicaID() int64 {
+	if m.epoch == nil {
+		return 0
+	}
+	return m.epoch.self.Broker
 }
 
 // SetMaster takes the master's addresses from a registration response, which has none if the master is not registered.
@@ -172,6 +181,7 @@ func (m *Manager) SetMaster(resp *protocol.RegisterBrokerResult) {
 	found := masterAddrs{addr: *resp.MasterAddr, haAddr: *resp.HAServerAddr}
 	if before := m.slave.master.Swap(&found); before == nil || *before != found {
 		m.Log.Info().Str("master", found.addr).Str("log", found.haAddr).Msg("this slave received its master's address from a NameServer")
+		m.slave.client.Hurry()
 	}
 }
 
