@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // knownbrokers.go: the Brokers that have ever registered, so that the doctor can report one that is missing. The list is
-// saved beside kvConfig.json (docs/format/tables.md). It has no effect on routes. Java has no counterpart.
+// saved beside kvConfig.json (docs/format/tables.md), and tells a restarted NameServer which Brokers to wait for
+// (warmup.go). Java has no counterpart.
 
 package namesrv
 
@@ -26,7 +27,9 @@ type knownBrokerKey struct{ name, addr string }
 
 type knownBroker struct {
 	diagnostics.Member
-	sinceMs int64 // when the Broker entered its current State
+	sinceMs   int64 // when the Broker entered its current State
+	replicaID int64 // see diagnostics.ReplicaIDField; 0 if unknown
+	expected  bool  // the Broker is Awaited, and the warm-up has not ended
 }
 
 // knownBrokers lists all Brokers that have ever registered. The registry updates it under its own lock, to keep the
@@ -41,29 +44,50 @@ type knownBrokers struct {
 }
 
 type knownBrokersFile struct {
-	Members []diagnostics.Member `json:"members"`
+	Members []savedBroker `json:"members"`
+}
+
+type savedBroker struct {
+	diagnostics.Member
+	ReplicaID int64 `json:"replicaId,omitempty"`
+	Lost      bool  `json:"lost,omitempty"` // the Broker was missing, so the next start does not wait for it
 }
 
 func knownBrokersPath(kvConfigPath string) string {
 	return strings.TrimSuffix(kvConfigPath, ".json") + ".members.json"
 }
 
-// load reads the saved list of Brokers. Those that were registered are expected to register again, starting at nowMs.
-func (r *knownBrokers) load(file *table.File, nowMs int64) error {
-	return file.Load(func(text []byte) error {
+// load reads the saved list of Brokers, and returns those that were registered when the NameServer stopped.
+func (r *knownBrokers) load(file *table.File, nowMs int64) (expected []diagnostics.Member, err error) {
+	err = file.Load(func(text []byte) error {
 		var saved knownBrokersFile
 		if err := fastjson.Unmarshal(text, &saved); err != nil {
 			return err
 		}
 		for _, m := range saved.Members {
 			if m.State == diagnostics.Registered {
-				m.State = diagnostics.Awaited
+				if m.State = diagnostics.Awaited; !m.Lost {
+					expected = append(expected, m.Member)
+				}
 			}
-			r.members[knownBrokerKey{m.Name, m.Addr}] = &knownBroker{m, nowMs}
+			r.members[knownBrokerKey{m.Name, m.Addr}] = &knownBroker{Member: m.Member, sinceMs: nowMs, replicaID: m.ReplicaID, expected: m.State == diagnostics.Awaited && !m.Lost}
 		}
 		r.absent = len(r.members)
 		return nil
 	})
+	return expected, err
+}
+
+// stopExpecting records that the Brokers that have not registered since the start are missing.
+func (r *knownBrokers) stopExpecting() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.members {
+		if e.expected {
+			e.expected = false
+			r.markChanged()
+		}
+	}
 }
 
 // join records a registration.
@@ -72,28 +96,34 @@ func (r *knownBrokers) join(reg *registration) {
 	defer r.mu.Unlock()
 	key := knownBrokerKey{reg.name, reg.addr}
 	e := r.members[key]
-	if e != nil && e.State == diagnostics.Registered {
+	if e != nil && e.State == diagnostics.Registered && e.replicaID == reg.replicaID {
 		if e.ID != reg.id { // an election has changed the Broker's id
 			e.ID = reg.id
 			r.markChanged()
 		}
 		return
 	}
-	previous := e
-	if previous == nil {
-		previous = r.predecessor(reg)
+	rejoined := false
+	for _, old := range r.members {
+		if old == e || old.Name == reg.name && reg.replicaID != 0 && old.replicaID == reg.replicaID {
+			r.drop(old)
+			rejoined = true
+		}
 	}
-	if previous != nil {
-		r.drop(previous)
+	if !rejoined {
+		if previous := r.predecessor(reg); previous != nil {
+			r.drop(previous)
+			rejoined = true
+		}
 	}
-	r.members[key] = &knownBroker{diagnostics.Member{
-		Cluster: reg.cluster, Name: reg.name, ID: reg.id, Addr: reg.addr, State: diagnostics.Registered, JoinedMs: reg.nowMs, Rejoined: previous != nil,
-	}, reg.nowMs}
+	r.members[key] = &knownBroker{sinceMs: reg.nowMs, replicaID: reg.replicaID, Member: diagnostics.Member{
+		Cluster: reg.cluster, Name: reg.name, ID: reg.id, Addr: reg.addr, State: diagnostics.Registered, JoinedMs: reg.nowMs, Rejoined: rejoined,
+	}}
 	r.markChanged()
 }
 
-// predecessor returns the member that a Broker with a new address replaces, as a restarted pod does: the one with its
-// id, or else an absent one whose id another member has taken in an election. The caller holds mu.
+// predecessor guesses which member a Broker with a new address and no known replica id replaces, as a restarted pod does:
+// the one with its id, or else an absent one whose id another member has taken in an election. The caller holds mu.
 func (r *knownBrokers) predecessor(reg *registration) (found *knownBroker) {
 	var replicas []*knownBroker
 	for _, e := range r.members {
@@ -158,29 +188,33 @@ func (r *knownBrokers) list(nowMs int64) []diagnostics.Member {
 		m.ForMs = nowMs - e.sinceMs
 		all = append(all, m)
 	}
-	slices.SortFunc(all, func(a, b diagnostics.Member) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr))
-	})
+	slices.SortFunc(all, compareMembers)
 	return all
 }
 
-// save writes the list of Brokers if it has changed. Disconnected Brokers are saved as registered, because a
-// NameServer's own shutdown disconnects them all.
+func compareMembers(a, b diagnostics.Member) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr))
+}
+
+// save writes the list of Brokers if it has changed. All but the stopped ones are saved as registered, so that the doctor
+// gives them time to return after a restart.
 func (r *knownBrokers) save(file *table.File) error {
 	r.mu.Lock()
-	unsaved := r.unsaved
-	r.unsaved = false
-	r.mu.Unlock()
-	if !unsaved {
+	if !r.unsaved {
+		r.mu.Unlock()
 		return nil
 	}
-	saved := knownBrokersFile{r.list(0)}
-	for i := range saved.Members {
-		m := &saved.Members[i]
-		if m.ForMs = 0; m.State != diagnostics.Stopped {
-			m.State = diagnostics.Registered
+	r.unsaved = false
+	saved := knownBrokersFile{Members: []savedBroker{}}
+	for _, e := range r.members {
+		m := savedBroker{Member: e.Member, ReplicaID: e.replicaID}
+		if m.State != diagnostics.Stopped {
+			m.State, m.Lost = diagnostics.Registered, m.State != diagnostics.Registered && !e.expected
 		}
+		saved.Members = append(saved.Members, m)
 	}
+	r.mu.Unlock()
+	slices.SortFunc(saved.Members, func(a, b savedBroker) int { return compareMembers(a.Member, b.Member) })
 	text, err := fastjson.Marshal(saved)
 	if err != nil {
 		return err
@@ -202,7 +236,7 @@ func (s *Server) saveKnownBrokers(ctx context.Context) error {
 		}
 		err := s.registry.known.save(s.knownBrokersFile)
 		if err != nil && !failing {
-			s.log.Warn().Err(err).Msg("failed to save the list of known Brokers; after a restart of this NameServer, mqadmin doctor may not report a missing Broker")
+			s.log.Warn().Err(err).Msg("failed to save the list of known Brokers; after a restart, this NameServer may briefly return incomplete topic routes, and mqadmin doctor may not report a missing Broker")
 		}
 		failing = err != nil
 	}

@@ -54,6 +54,21 @@ func TestABrokerAtANewAddressReplacesItsOldEntry(t *testing.T) {
 	require.Equal(t, map[string]string{"new:1": "registered", "slave:1": "registered"}, f.knownBrokerStates())
 }
 
+func TestElectedReplicasAtNewAddressesReplaceTheirOldEntries(t *testing.T) {
+	f := newServer(t)
+	replica := func(addr string, id int64, replicaID string) broker {
+		return broker{name: "a", addr: addr, id: id, fields: map[string]string{diagnostics.ReplicaIDField: replicaID}}
+	}
+	for _, b := range []broker{replica("old1:1", 0, "1"), replica("old2:1", 2, "2"), replica("old3:1", 3, "3")} {
+		f.mustRegister(b)
+	}
+	f = f.restart()
+	for _, b := range []broker{replica("new1:1", 1, "1"), replica("new2:1", 0, "2"), replica("new3:1", 3, "3")} {
+		f.mustRegister(b)
+	}
+	require.Equal(t, map[string]string{"new1:1": "registered", "new2:1": "registered", "new3:1": "registered"}, f.knownBrokerStates())
+}
+
 func TestKnownBrokersAreBounded(t *testing.T) {
 	f := newServer(t)
 	for i := range maxAbsentMembers + 5 {

@@ -59,6 +59,7 @@ type Server struct {
 	kv       *kvStore
 	mux      *remoting.Mux
 	started  time.Time
+	warmUp   warmUp
 
 	knownBrokersFile *table.File
 	noRoute          diagnostics.Rejections // counts route queries for unknown topics, for mqadmin doctor
@@ -91,9 +92,11 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s.kv = kv
 	s.knownBrokersFile = &table.File{Path: knownBrokersPath(cfg.KVConfigPath), FS: s.fs, Clock: s.clock, Log: s.log, Dispensable: true}
-	if err := s.registry.known.load(s.knownBrokersFile, s.nowMs()); err != nil {
+	expected, err := s.registry.known.load(s.knownBrokersFile, s.nowMs())
+	if err != nil {
 		s.log.Warn().Err(err).Msg("failed to read the saved list of known Brokers; the NameServer starts with an empty list")
 	}
+	s.warmUp.expect(expected)
 	s.mux = s.requests(deps.Intercept)
 	client := remoting.DefaultClientConfig()
 	client.Signer = cfg.signer()
@@ -115,7 +118,12 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	connections := cfg.ServerConfig
 	connections.TLS = cfg.TLSServer(s.log)
-	server := remoting.NewServer(connections, s.mux, s.log, remoting.Hooks{OnClose: s.peerClosed})
+	server := remoting.NewServer(connections, s.mux, s.log, remoting.Hooks{OnClose: func(peer remoting.Peer) {
+		// The shutdown disconnects running Brokers. They stay in the last routes, and the next start waits for them.
+		if ctx.Err() == nil {
+			s.peerClosed(peer)
+		}
+	}})
 	if err := s.registerMetrics(server); err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -124,6 +132,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(1, "namesrv.expire", s.expireLoop)
 	g.Go(1, "namesrv.members", s.notifyMembers)
 	g.Go(1, "namesrv.knownBrokers", s.saveKnownBrokers)
+	g.Go(1, "namesrv.warmUp", s.endWarmUp)
 	s.addr = l.Addr().String()
 	close(s.ready)
 	return g.Wait()
@@ -145,12 +154,15 @@ func (s *Server) config() *Config { return s.cfg.Load() }
 
 func (s *Server) nowMs() int64 { return s.clock.Now().UnixMilli() }
 
-// CheckReady returns nil if the server is serving requests, and otherwise the reason why not.
+// CheckReady returns nil if the server is serving requests and has complete topic routes, and otherwise the reason why not.
 func (s *Server) CheckReady() error {
 	select {
 	case <-s.ready:
-		return nil
 	default:
 		return errors.New("the name server is starting")
 	}
+	if err := s.checkWarm(); err != nil {
+		return fmt.Errorf("the name server rejects route queries: %w", err)
+	}
+	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -34,6 +35,7 @@ type registration struct {
 	endpoint
 	name         string
 	id           int64
+	replicaID    int64 // see diagnostics.ReplicaIDField; 0 if not sent
 	byNetwork    protocol.NetworkAddrs
 	haAddr       string
 	zone         string
@@ -68,6 +70,9 @@ func (s *Server) registerBroker(ctx context.Context, c *remoting.Call, h *protoc
 		return resp, err
 	}
 	s.logRegistration(reg, outcome)
+	if !outcome.stale {
+		s.warmUp.onRegistered(reg)
+	}
 	// If a partial registration is the first, omit the field: the Broker then checks its other topics and sends them all.
 	if h.AllTopics != nil && (*h.AllTopics || !outcome.first) {
 		c.SetField(protocol.ExtPartialRegistration, "true")
@@ -110,6 +115,7 @@ func decodeRegistration(cmd *protocol.Command, h *protocol.RegisterBrokerHeader)
 		endpoint:     endpoint{h.ClusterName, h.BrokerAddr},
 		name:         h.BrokerName,
 		id:           h.BrokerID,
+		replicaID:    rpc.IntField(cmd, diagnostics.ReplicaIDField),
 		haAddr:       h.HAServerAddr,
 		zone:         zone,
 		expiryMs:     defaultExpiryMs,

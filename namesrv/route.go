@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // route.go: GET_ROUTEINFO_BY_TOPIC(105), GET_BROKER_CLUSTER_INFO(106). Sent by every client, Broker and admin tool.
-// Java: ClientRequestProcessor, RouteInfoManager.pickupTopicRouteData. Outcomes of 105: Success, TopicNotExist. Clients
-// older than V4_9_4 can parse numeric map keys only without quotes; newer ones get standard JSON.
+// Java: ClientRequestProcessor, RouteInfoManager.pickupTopicRouteData. Outcomes of 105: Success, TopicNotExist, and
+// SystemError after a restart (warmup.go). Clients older than V4_9_4 can parse numeric map keys only without quotes;
+// newer ones get standard JSON.
 // Deviations: 106 always quotes its keys, which every client can parse; queues and Brokers are sorted by name.
 
 package namesrv
@@ -29,6 +30,9 @@ func (s *Server) route(_ context.Context, c *remoting.Call, h *protocol.RouteHea
 	cfg := s.config()
 	if cfg.NeedWaitForService && s.clock.Since(s.started) < time.Duration(cfg.WaitSecondsForService)*time.Second {
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready")
+	}
+	if err := s.checkWarm(); err != nil {
+		return nil, protocol.Errorf(protocol.SystemError, "name server not ready: %v", err)
 	}
 	route, ok := s.registry.route(h.Topic, requesterOf(c), cfg.SupportActingMaster)
 	if !ok {
