@@ -24,7 +24,9 @@ import (
 
 	"rocketd/access"
 	"rocketd/certs"
+	"rocketd/internal/notify"
 	"rocketd/internal/rpc"
+	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -59,19 +61,27 @@ type Cluster struct {
 	perClient map[uint64]*remoting.Client // each gRPC client's own connections, by peer id
 
 	preferred atomic.Pointer[nameServerConn] // the NameServer that responded last
-	brokers   *loadingCache[map[string]protocol.BrokerData]
+	brokers   *loadingCache[struct{}]        // only decides when known is updated
 	topics    *loadingCache[[]Part]
 	groups    *loadingCache[*protocol.GroupConfig]
 	routes    *loadingCache[*protocol.TopicRoute]
+
+	known      knownBrokers
+	lastRoutes *ttlcache.Cache[string, *protocol.TopicRoute] // the last result of fetchRoute, however old
+	poller     poller
+	closed     context.Context // canceled by Close
+	markClosed context.CancelFunc
 }
 
 // NewCluster returns a Cluster, which connects on first use.
 func NewCluster(cfg Config) *Cluster {
 	cl := &Cluster{
-		cfg: cfg, perClient: map[uint64]*remoting.Client{}, brokers: newLoadingCache[map[string]protocol.BrokerData](wall),
+		cfg: cfg, perClient: map[uint64]*remoting.Client{}, brokers: newLoadingCache[struct{}](wall),
 		topics: newLoadingCache[[]Part](wall), groups: newLoadingCache[*protocol.GroupConfig](wall),
-		routes: newLoadingCache[*protocol.TopicRoute](wall),
+		routes: newLoadingCache[*protocol.TopicRoute](wall), lastRoutes: ttlcache.New[string, *protocol.TopicRoute](wall, cacheTTL, maxCacheEntries),
+		known: knownBrokers{groups: map[string]*replicaGroup{}}, poller: poller{wake: notify.NewSignal()},
 	}
+	cl.closed, cl.markClosed = context.WithCancel(context.Background())
 	cl.shared = cl.NewClient(nil)
 	return cl
 }
@@ -80,11 +90,22 @@ func NewCluster(cfg Config) *Cluster {
 func (cl *Cluster) NewClient(callbacks *remoting.Mux) *remoting.Client {
 	cfg := remoting.DefaultClientConfig()
 	cfg.TLS = cl.cfg.TLS
-	return remoting.NewClient(cfg, callbacks, cl.cfg.Log, cl.cfg.Dial)
+	dial := cl.cfg.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	return remoting.NewClient(cfg, callbacks, cl.cfg.Log, func(ctx context.Context, network, addr string) (net.Conn, error) {
+		nc, err := dial(ctx, network, addr)
+		if err != nil { // Call also dials, after GO_AWAY
+			return nil, rpc.NotSentError{Err: err}
+		}
+		return nc, nil
+	})
 }
 
 // Close closes all connections.
 func (cl *Cluster) Close() error {
+	cl.markClosed()
 	cl.mu.Lock()
 	clients := slices.Collect(maps.Values(cl.perClient))
 	clear(cl.perClient)
@@ -98,21 +119,30 @@ func (cl *Cluster) Close() error {
 
 // Handle sends a client's request to the master of a Broker name.
 func (cl *Cluster) Handle(ctx context.Context, broker string, peer remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
-	addr, err := cl.addrOf(ctx, broker)
-	if err != nil {
-		return nil, err
-	}
-	rpc.SetBrokerName(req, broker)
-	if cl.cfg.IsClientCall(ctx) {
-		req.SetField(protocol.ExtForClient, "true")
-	}
-	ctx, cancel := requestContext(ctx, req)
-	defer cancel()
-	resp, err := cl.clientFor(peer, req.Code == protocol.HeartBeat || req.Code == protocol.LiteSubscriptionCtl).Call(ctx, addr, cl.sign(ctx, req, peer.RemoteAddr()))
-	if err != nil {
-		cl.brokers.invalidate("") // the master may have changed
-	}
-	return resp, err
+	return cl.Forward(ctx, broker, req, func(ctx context.Context) (CallFunc, error) {
+		addr, err := cl.addrOf(ctx, broker)
+		if err != nil {
+			return nil, err
+		}
+		return cl.connect(ctx, broker, addr, peer, req.Code)
+	})
+}
+
+// connect opens the connection for a client's request to the Broker at addr.
+func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoting.Peer, code int32) (CallFunc, error) {
+	client := cl.clientFor(peer, code == protocol.HeartBeat || code == protocol.LiteSubscriptionCtl)
+	_, err := client.Peer(ctx, addr) // the dial has a timeout
+	return func(ctx context.Context, original *protocol.Command) (*protocol.Command, error) {
+		req := *original
+		req.Fields = slices.Clone(req.Fields)
+		rpc.SetBrokerName(&req, broker)
+		if cl.cfg.IsClientCall(ctx) {
+			req.SetField(protocol.ExtForClient, "true")
+		}
+		ctx, cancel := requestContext(ctx, &req)
+		defer cancel()
+		return client.Call(ctx, addr, cl.sign(ctx, &req, peer.RemoteAddr()))
+	}, err
 }
 
 // sign signs a request on behalf of the client at address from, if access control is configured.
@@ -135,7 +165,7 @@ func requestContext(ctx context.Context, req *protocol.Command) (context.Context
 	}
 	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), wall, time.Duration(h.PollMs)*time.Millisecond+Timeout)
 	unwatch := context.AfterFunc(ctx, func() {
-		if errors.Is(context.Cause(ctx), ErrShutdown) {
+		if cause := context.Cause(ctx); errors.Is(cause, ErrShutdown) || errors.Is(cause, errMasterReplaced) {
 			cancel()
 		}
 	})

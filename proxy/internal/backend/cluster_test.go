@@ -59,8 +59,9 @@ func TestABrokerInANewRouteIsUsableImmediately(t *testing.T) {
 	srv.CreateTopic("orders", 1)
 	cl := NewCluster(configFor(srv.NamesrvAddr()))
 	defer func() { _ = cl.Close() }()
-	whileDown := func(context.Context) (map[string]protocol.BrokerData, error) {
-		return map[string]protocol.BrokerData{}, nil
+	whileDown := func(context.Context) (struct{}, error) {
+		cl.known.update(cl.known.beginQuery(), 1, nil)
+		return struct{}{}, nil
 	}
 	_, err := cl.brokers.get(t.Context(), "", whileDown)
 	require.NoError(t, err)

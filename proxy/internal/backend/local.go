@@ -77,13 +77,26 @@ func (l *Local) Handle(ctx context.Context, broker string, peer remoting.Peer, r
 		}
 		return l.remote.Handle(ctx, broker, peer, req)
 	}
-	if !l.broker.IsMaster() {
-		// An acting master is registered under the master's id, and must not forward to itself.
-		if master, err := l.remote.addrOf(ctx, broker); err == nil && master != l.broker.ToldAddr() {
-			return l.remote.Handle(ctx, broker, peer, req)
+	if l.broker.IsMaster() {
+		if resp, err := l.broker.Handle(ctx, peer, req); !errors.Is(err, remoting.ErrClosed) { // or else its role is changing
+			return resp, err
 		}
 	}
-	return l.broker.Handle(ctx, peer, req)
+	return l.remote.Forward(ctx, broker, req, func(ctx context.Context) (CallFunc, error) {
+		if !l.broker.IsMaster() {
+			// An acting master is registered under the master's id, and must not forward to itself.
+			if master, err := l.remote.addrOf(ctx, broker); err == nil && master != l.broker.ToldAddr() {
+				return l.remote.connect(ctx, broker, master, peer, req.Code)
+			}
+		}
+		return func(ctx context.Context, req *protocol.Command) (*protocol.Command, error) {
+			resp, err := l.broker.Handle(ctx, peer, req)
+			if errors.Is(err, remoting.ErrClosed) {
+				err = rpc.NotSentError{Err: err}
+			}
+			return resp, err
+		}, nil
+	})
 }
 
 // PeerClosed removes a client from this Broker and from the remote ones.

@@ -75,11 +75,12 @@ type nameServerConn struct {
 	connID uint64
 }
 
-// queryNameServers tries the NameServers in turn until one responds. An error response is final.
+// queryNameServers tries the NameServers in turn until one responds, and also returns the id of the connection to it. An
+// error response is final, except for SYSTEM_ERROR, with which a restarted NameServer says that it is not ready.
 //
-// If the connection to the preferred NameServer was lost, that one is tried last, as in the Java client: after a restart
-// it has no routes until the Brokers register again, which takes up to 30 s.
-func queryNameServers[T any](ctx context.Context, cl *Cluster, req *protocol.Command) (*T, error) {
+// If the connection to the preferred NameServer was lost, that one is tried last, as in the Java client: it may have
+// restarted, and then lacks Brokers.
+func queryNameServers[T any](ctx context.Context, cl *Cluster, req *protocol.Command) (_ *T, connID uint64, _ error) {
 	err := errors.New("no NameServer address is configured")
 	addrs, last := cl.cfg.NameServers(), cmp.Or(cl.preferred.Load(), &nameServerConn{})
 	for i, tries := 0, len(addrs); i < tries; i++ {
@@ -93,23 +94,34 @@ func queryNameServers[T any](ctx context.Context, cl *Cluster, req *protocol.Com
 			continue
 		}
 		var result *T
-		if result, err = query[T](ctx, cl, addrs[index], req); err == nil || rpc.Rejected(err) {
+		if result, err = query[T](ctx, cl, addrs[index], req); err == nil || rpc.Rejected(err) && !rpc.Rejected(err, protocol.SystemError) {
 			cl.preferred.Store(&nameServerConn{index, conn.ID()})
-			return result, err
+			return result, conn.ID(), err
 		}
+	}
+	return nil, 0, err
+}
+
+// Brokers returns the Brokers by name. The caller must not modify the map.
+func (cl *Cluster) Brokers(ctx context.Context) (map[string]protocol.BrokerData, error) {
+	if cl.known.takeSuspicion() {
+		cl.brokers.invalidate("")
+	}
+	_, err := cl.brokers.get(ctx, "", func(ctx context.Context) (struct{}, error) { return struct{}{}, cl.fetchBrokers(ctx) })
+	if known := cl.known.all(); known != nil {
+		return known, nil
 	}
 	return nil, err
 }
 
-// Brokers returns the registered Brokers by name. The caller must not modify the map.
-func (cl *Cluster) Brokers(ctx context.Context) (map[string]protocol.BrokerData, error) {
-	return cl.brokers.get(ctx, "", func(ctx context.Context) (map[string]protocol.BrokerData, error) {
-		info, err := queryNameServers[protocol.ClusterInfo](ctx, cl, protocol.NewRequest[protocol.Empty](protocol.GetBrokerClusterInfo, nil))
-		if err != nil {
-			return nil, err
-		}
-		return info.BrokerAddrTable, nil
-	})
+// fetchBrokers updates the known Brokers from a NameServer.
+func (cl *Cluster) fetchBrokers(ctx context.Context) error {
+	number := cl.known.beginQuery()
+	info, connID, err := queryNameServers[protocol.ClusterInfo](ctx, cl, protocol.NewRequest[protocol.Empty](protocol.GetBrokerClusterInfo, nil))
+	if err == nil {
+		cl.known.update(number, connID, info.BrokerAddrTable)
+	}
+	return err
 }
 
 // addrOf returns the address of the master or acting master of a Broker name.
@@ -138,11 +150,6 @@ func (cl *Cluster) hostsOf(ctx context.Context, broker string) (hosts []string) 
 		}
 	}
 	return hosts
-}
-
-func (cl *Cluster) fetchRoute(ctx context.Context, topic string) (*protocol.TopicRoute, error) {
-	req := protocol.NewRequest(protocol.GetRouteInfoByTopic, &protocol.RouteHeader{Topic: topic, AcceptStandardJSONOnly: new(true)})
-	return queryNameServers[protocol.TopicRoute](ctx, cl, req)
 }
 
 // Parts returns the topic's configuration on each Broker, sorted by name. The caller must not modify the result.

@@ -76,7 +76,13 @@ func heartbeat(ctx context.Context, r *request, _ *protocol.RPC) (*protocol.Comm
 	if isDuplicate {
 		return &protocol.Command{}, nil
 	}
+	r.saveHeartbeats(requests)
 	resp, all, err := fanOut(ctx, brokers, func(broker string) *request { return requests[broker] })
+	for _, broker := range brokers {
+		if len(parts[broker].ConsumerDataSet) > 0 {
+			r.stayJoined(broker)
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if all && r.heartbeat.digest == digest {
@@ -196,6 +202,7 @@ func unregister(ctx context.Context, r *request, _ *protocol.UnregisterClientHea
 	brokers := r.heartbeat.brokers
 	r.heartbeat.digest = [sha256.Size]byte{}
 	r.mu.Unlock()
+	r.saveHeartbeats(nil) // a replay would undo the request
 	resp, _, err := fanOut(ctx, brokers, func(string) *request { return r })
 	return resp, err
 }

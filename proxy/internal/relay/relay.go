@@ -30,10 +30,15 @@ type Cluster interface {
 	Brokers(ctx context.Context) (map[string]protocol.BrokerData, error)
 	// TopicRoute returns nil for an unknown topic. Unless reload is set, the route may be a few seconds old.
 	TopicRoute(ctx context.Context, topic string, reload bool) (*protocol.TopicRoute, error)
-	// InvalidateBrokers makes the next call of Brokers query the NameServers.
-	InvalidateBrokers()
+	// BrokersChanged returns a channel that is closed when the result of Brokers changes.
+	BrokersChanged() <-chan struct{}
+	// Forward sends req through connect, and again after a failover if that cannot duplicate it.
+	Forward(ctx context.Context, broker string, req *protocol.Command, connect func(context.Context) (callFunc, error)) (*protocol.Command, error)
 	NewClient(callbacks *remoting.Mux) *remoting.Client
 }
+
+// callFunc sends a request over an open connection.
+type callFunc = func(ctx context.Context, req *protocol.Command) (*protocol.Command, error)
 
 // Broker is the Broker in this process.
 type Broker interface {
@@ -70,6 +75,7 @@ type Server struct {
 	sessions     sync.Map // *session by peer ID
 	transactions *ttlcache.Cache[transaction, string]
 	inFlight     atomic.Int64
+	savedBytes   atomic.Int64 // the size of all sessions' saved heartbeats
 
 	draining   context.Context // canceled when shutdown begins
 	beginDrain context.CancelFunc
@@ -106,7 +112,8 @@ func (s *Server) Accept(nc net.Conn, slot *remoting.ConnSlot) {
 }
 
 func (s *Server) open(client remoting.Peer) {
-	se := &session{Peer: client, server: s, pins: ttlcache.New[string, string](s.cfg.Clock, pinTTL, maxPins)}
+	se := &session{Peer: client, server: s, memberships: map[string]*membership{}, pins: ttlcache.New[string, string](s.cfg.Clock, pinTTL, maxPins)}
+	se.ctx, se.cancel = context.WithCancel(context.Background())
 	se.brokers = s.cfg.Cluster.NewClient(se.callbacks())
 	s.sessions.Store(client.ID(), se)
 }
@@ -114,6 +121,8 @@ func (s *Server) open(client remoting.Peer) {
 // close removes a client from all Brokers, which then notify the rest of its groups.
 func (s *Server) close(client remoting.Peer) {
 	se, _ := s.sessions.LoadAndDelete(client.ID())
+	se.(*session).cancel()
+	se.(*session).saveHeartbeats(nil)
 	_ = se.(*session).brokers.Close() // never fails
 	if s.cfg.Local != nil {
 		s.cfg.Local.PeerClosed(se.(*session))

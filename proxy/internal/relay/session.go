@@ -7,6 +7,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -43,11 +44,15 @@ type session struct {
 	brokers  *remoting.Client
 	pins     *ttlcache.Cache[string, string] // see soleBroker
 	inFlight atomic.Int64
+	ctx      context.Context // canceled when the client disconnects
+	cancel   context.CancelFunc
 
 	lastOneway chan struct{} // reader goroutine only; see inOrder
 
-	mu        sync.Mutex
-	heartbeat heartbeatState // guarded by mu
+	mu          sync.Mutex
+	heartbeat   heartbeatState         // guarded by mu
+	memberships map[string]*membership // by Broker name; guarded by mu
+	savedBytes  int64                  // guarded by mu
 }
 
 // request is a client's request without its credentials. It stays valid when the call is parked.
@@ -66,32 +71,59 @@ func (s *Server) requestOf(c *remoting.Call) *request {
 	return r
 }
 
-// call sends the request to a Broker, with the permissions of the client only. The request of an unauthenticated
-// client stays unsigned.
+// call sends the request to a Broker.
 func (r *request) call(ctx context.Context, broker string, timeout time.Duration) (*protocol.Command, error) {
 	cfg := &r.server.cfg
-	ctx, cancel := clockwork.WithTimeout(access.As(ctx, r.user), cfg.Clock, timeout)
+	ctx, cancel := clockwork.WithTimeout(ctx, cfg.Clock, timeout)
 	defer cancel()
-	addr, err := r.server.addrOf(ctx, broker, slices.Contains(writeRequests, r.cmd.Code))
-	if err != nil {
-		return nil, err
+	if local := cfg.Local; local != nil && local.Name() == broker && local.IsMaster() {
+		if resp, err := r.callOver(ctx, link{broker: broker}, &r.cmd); !errors.Is(err, remoting.ErrClosed) { // or else its role is changing
+			return resp, err
+		}
 	}
-	cmd := r.cmd
-	cmd.Fields = slices.Clone(cmd.Fields)
-	if addr == "" {
-		return cfg.Local.Handle(ctx, r.session, &cmd)
+	resp, err := cfg.Cluster.Forward(ctx, broker, &r.cmd, func(ctx context.Context) (callFunc, error) {
+		l, err := r.connect(ctx, broker, slices.Contains(writeRequests, r.cmd.Code))
+		return func(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
+			return r.callOver(ctx, l, cmd)
+		}, err
+	})
+	if err != nil && !rpc.Rejected(err) && ctx.Err() != context.Canceled {
+		return nil, protocol.Errorf(protocol.SystemError, "the Proxy cannot reach broker %s: %v", broker, err)
 	}
-	rpc.SetBrokerName(&cmd, broker)
+	return resp, err
+}
+
+// link is a session's connection to a Broker. addr and conn are empty for the Broker in this process.
+type link struct {
+	broker, addr string
+	conn         remoting.Peer
+}
+
+func (se *session) connect(ctx context.Context, broker string, write bool) (l link, err error) {
+	l.broker = broker
+	if l.addr, err = se.server.addrOf(ctx, broker, write); l.addr != "" {
+		l.conn, err = se.brokers.Peer(ctx, l.addr)
+	}
+	return l, err
+}
+
+// send sends cmd with the permissions of the client only. The request of an unauthenticated client stays unsigned.
+func (r *request) send(ctx context.Context, l link, original *protocol.Command) (*protocol.Command, error) {
+	cfg, cmd := &r.server.cfg, *original
+	ctx, cmd.Fields = access.As(ctx, r.user), slices.Clone(cmd.Fields)
+	if l.addr == "" {
+		resp, err := cfg.Local.Handle(ctx, r.session, &cmd)
+		if errors.Is(err, remoting.ErrClosed) {
+			err = rpc.NotSentError{Err: err}
+		}
+		return resp, err
+	}
+	rpc.SetBrokerName(&cmd, l.broker)
 	cmd.SetField(protocol.ExtForClient, "true")
 	if guard := cfg.Guard(); guard != nil && r.user != "" {
 		cmd = *guard.Sign(ctx, &cmd, r.RemoteAddr())
 	}
-	resp, err := r.brokers.Call(ctx, addr, &cmd)
-	if err != nil && ctx.Err() != context.Canceled {
-		cfg.Cluster.InvalidateBrokers() // the master may have changed
-		return nil, protocol.Errorf(protocol.SystemError, "the Proxy cannot reach broker %s: %v", broker, err)
-	}
-	return resp, err
+	return r.brokers.Call(ctx, l.addr, &cmd)
 }
 
 // addrOf returns the address of the master of a Broker name or, if there is none and the request is no write, of its
@@ -107,8 +139,7 @@ func (s *Server) addrOf(ctx context.Context, broker string, write bool) (string,
 	hasMaster := addrs[0] != "" && (!isLocal || addrs[0] != local.ToldAddr())
 	switch {
 	case write && !hasMaster && (isLocal || len(addrs) > 0):
-		s.cfg.Cluster.InvalidateBrokers() // the master may be back
-		s.warnings.Warn().Str("broker", broker).Msg("rejected a remoting write request because its Broker has no master")
+		s.warnings.Warn().Str("broker", broker).Msg("a remoting write request is delayed or rejected because its Broker has no master")
 		return "", protocol.Errorf(protocol.ServiceNotAvailable, "broker %s has no master", broker)
 	case len(addrs) > 0:
 		if addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))]; !isLocal || addr != local.ToldAddr() {
