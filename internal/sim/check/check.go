@@ -34,6 +34,7 @@ const (
 	ResetUndone  Kind = "reset-undone"  // a group did not go back after an offset reset
 	AdminUndone  Kind = "admin-undone"  // an acknowledged change of metadata was lost
 	Unavailable  Kind = "unavailable"   // the cluster did not recover in time
+	PartialRoute Kind = "partial-route" // a restarted NameServer returned a route without a running master
 )
 
 // Violation is one breach of an invariant.
@@ -66,6 +67,7 @@ func History(h *history.History) []Violation {
 		c.checkResets()
 		c.checkReplication()
 	}
+	c.checkNameServerRestarts()
 	c.checkOffsets()
 	c.checkOrder()
 	c.checkLocks()

@@ -23,6 +23,35 @@ func (c *checker) healthy(from, to time.Duration) bool {
 	return !slices.ContainsFunc(c.Faults, func(f history.Fault) bool { return overlaps(f, from-recoveryTime, to) })
 }
 
+// onlyNameServersRestart reports whether the cluster is healthy except for NameServers that stop, crash or start.
+func (c *checker) onlyNameServersRestart(from, to time.Duration) bool {
+	return !slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
+		restart := f.NameServer && (f.Effect == history.Stop || f.Effect == history.Kill || f.Effect == history.PowerLoss)
+		return !restart && overlaps(f, from-recoveryTime, to)
+	})
+}
+
+// checkNameServerRestarts verifies that clients do not notice restarts of NameServers. mqproxy needs a NameServer only for
+// a topic's first send.
+func (c *checker) checkNameServerRestarts() {
+	for _, op := range c.byKind[history.MissRoute] {
+		if c.onlyNameServersRestart(op.Start, op.End) {
+			c.report(PartialRoute, op, "is missing from a route of %s", op.Detail)
+		}
+	}
+	knownSince := map[string]time.Duration{}
+	for _, op := range c.byKind[history.Send] {
+		since, known := knownSince[op.Workload]
+		switch {
+		case op.Workload != "grpc" && op.Workload != "proxy-remoting":
+		case succeeded(op) && !known:
+			knownSince[op.Workload] = op.End
+		case !succeeded(op) && known && op.Start > since && op.End != history.Never && c.onlyNameServersRestart(op.Start, op.End):
+			c.report(Unavailable, op, "was not accepted by the Proxy, although only NameServers had restarted: %s", op.Detail)
+		}
+	}
+}
+
 // checkRecovery verifies that the cluster serves clients after the faults. It reports whether all queues could be read,
 // without which the history does not show what is lost.
 func (c *checker) checkRecovery() bool {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -70,7 +71,7 @@ func (h *host) addr() string { return netip.AddrPortFrom(h.ip, h.port).String() 
 
 // record adds a fault of this host to the history.
 func (h *host) record(effect history.Effect, detail string) (end func()) {
-	f := history.Fault{Effect: effect, Host: h.name, Detail: detail}
+	f := history.Fault{Effect: effect, Host: h.name, NameServer: slices.Contains(h.c.nameServers, h), Detail: detail}
 	if g := h.group; g != nil {
 		f.Broker, f.Slave = g.name, h != g.master && !h.c.plan.Mode.FailsOver()
 		if effect == history.Promotion || effect == history.PowerLoss && !f.Slave && !h.c.history.SyncFlush {
@@ -102,6 +103,9 @@ func (h *host) start() {
 	h.c.setClocks()
 	h.logf("START, clock %v ahead of the clients", h.skew-ms(h.c.plan.ClockSkewMs)/2)
 	h.c.signal(plan.Started, h)
+	if clients := h.c.clients; clients != nil && slices.Contains(h.c.nameServers, h) {
+		h.c.script(func() { h.c.unlocked(func() { clients.WatchRoutes(h.addr()) }) })
+	}
 	p.Do(func() {
 		go func() {
 			err := h.serve(p)

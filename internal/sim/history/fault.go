@@ -39,6 +39,7 @@ type Fault struct {
 	Broker string
 	// Slave says that the host is configured as a slave. It is false in the modes that fail over.
 	Slave      bool
+	NameServer bool // the host runs a NameServer of the cluster
 	Detail     string
 	Start, End time.Duration
 }

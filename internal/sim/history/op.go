@@ -44,6 +44,9 @@ const (
 	Get Kind = "get"
 )
 
+// MissRoute says that a restarted NameServer has returned a topic route without the master of the replica group Subject.
+const MissRoute Kind = "miss-route"
+
 // SwitchGroup moves the group Subject to the other cluster.
 const SwitchGroup Kind = "switch-group"
 

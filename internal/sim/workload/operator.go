@@ -6,7 +6,9 @@ package workload
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"time"
 
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
@@ -26,6 +28,25 @@ func (c *client) refreshCluster() {
 			}
 			return
 		}
+	}
+}
+
+// WatchRoutes queries a NameServer that has just started until it returns a route, and records the masters that it lacks.
+func (c *Clients) WatchRoutes(addr string) {
+	const attempts, interval = 400, 20 * time.Millisecond
+	for range attempts {
+		var route protocol.TopicRoute
+		r := c.operator.call(addr, protocol.NewRequest(protocol.GetRouteInfoByTopic, &protocol.RouteHeader{Topic: probeTopic}))
+		if !r.decode(&route) && r.Code != protocol.TopicNotExist {
+			time.Sleep(interval)
+			continue
+		}
+		for _, broker := range c.env.Brokers {
+			if !slices.ContainsFunc(route.BrokerDatas, func(b protocol.BrokerData) bool { return b.BrokerName == broker && b.BrokerAddrs[0] != "" }) {
+				c.operator.observe(history.Op{Kind: history.MissRoute, Subject: broker}, r)
+			}
+		}
+		return
 	}
 }
 
