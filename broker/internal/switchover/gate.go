@@ -207,12 +207,12 @@ func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
 	}
 }
 
-// requeue leaves a request to the next Broker, or else to its handler. The caller repeats those of the embedded Proxy's gRPC clients.
+// requeue leaves a request to the next Broker, or else to its handler. The caller repeats those of the embedded Proxy.
 func requeue(c *remoting.Call) error {
 	if req := copyOf(c.Request()); c.Requeue(&req) {
 		return complete()
 	}
-	if remoting.ProtocolOf(c.Peer()) != remoting.ProtocolOf(nil) {
+	if _, isConn := c.Peer().(interface{ Closed() <-chan struct{} }); !isConn {
 		return notServed(c)
 	}
 	return nil

@@ -7,6 +7,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -16,20 +17,15 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/access"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
 
-const (
-	// brokerTimeout exceeds the time that a Broker waits for an fsync or for slaves. Clients have their own timeouts.
-	brokerTimeout = 15 * time.Second
-	// maxCallbacks limits the Broker-to-client requests in progress for one client.
-	maxCallbacks = 256
-	// callbackTimeout is the longest time that a Broker waits for a client.
-	callbackTimeout = 10 * time.Second
-)
+// brokerTimeout exceeds the time that a Broker waits for an fsync or for slaves. Clients have their own timeouts.
+const brokerTimeout = 15 * time.Second
 
 // writeRequests are served only by a master. A slave rejects a send with SYSTEM_BUSY, which older clients do not retry.
 var writeRequests = []int32{
@@ -43,11 +39,15 @@ type session struct {
 	brokers  *remoting.Client
 	pins     *ttlcache.Cache[string, string] // see soleBroker
 	inFlight atomic.Int64
+	ctx      context.Context // canceled when the client disconnects
+	cancel   context.CancelFunc
 
 	lastOneway chan struct{} // reader goroutine only; see inOrder
 
-	mu        sync.Mutex
-	heartbeat heartbeatState // guarded by mu
+	mu          sync.Mutex
+	heartbeat   heartbeatState         // guarded by mu
+	memberships map[string]*membership // by Broker name; guarded by mu
+	savedBytes  int64                  // guarded by mu
 }
 
 // request is a client's request without its credentials. It stays valid when the call is parked.
@@ -58,40 +58,62 @@ type request struct {
 }
 
 func (s *Server) requestOf(c *remoting.Call) *request {
-	r := &request{session: s.sessionOf(c), cmd: *c.Request(), user: c.User()}
-	r.cmd.Flag = 0 // the Proxy awaits one-way requests too, so that a client's disconnect cannot discard them
-	r.cmd.Fields = slices.DeleteFunc(slices.Clone(r.cmd.Fields), func(f protocol.Field) bool {
-		return f.Key == protocol.ExtAccessKey || f.Key == protocol.ExtSignature || f.Key == protocol.ExtSecurityToken
-	})
-	return r
+	return &request{session: s.sessionOf(c), cmd: clientrelay.Unsigned(c.Request()), user: c.User()}
 }
 
-// call sends the request to a Broker, with the permissions of the client only. The request of an unauthenticated
-// client stays unsigned.
+// call sends the request to a Broker.
 func (r *request) call(ctx context.Context, broker string, timeout time.Duration) (*protocol.Command, error) {
 	cfg := &r.server.cfg
-	ctx, cancel := clockwork.WithTimeout(access.As(ctx, r.user), cfg.Clock, timeout)
+	ctx, cancel := clockwork.WithTimeout(ctx, cfg.Clock, timeout)
 	defer cancel()
-	addr, err := r.server.addrOf(ctx, broker, slices.Contains(writeRequests, r.cmd.Code))
-	if err != nil {
-		return nil, err
+	if local := cfg.Local; local != nil && local.Name() == broker && local.IsMaster() {
+		if resp, err := r.callOver(ctx, link{broker: broker}, &r.cmd); !errors.Is(err, remoting.ErrClosed) { // or else its role is changing
+			return resp, err
+		}
 	}
-	cmd := r.cmd
-	cmd.Fields = slices.Clone(cmd.Fields)
-	if addr == "" {
-		return cfg.Local.Handle(ctx, r.session, &cmd)
+	resp, err := cfg.Cluster.Forward(ctx, broker, &r.cmd, func(ctx context.Context) (callFunc, error) {
+		l, err := r.connect(ctx, broker, slices.Contains(writeRequests, r.cmd.Code))
+		return func(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
+			return r.callOver(ctx, l, cmd)
+		}, err
+	})
+	if err != nil && !rpc.Rejected(err) && ctx.Err() != context.Canceled {
+		return nil, protocol.Errorf(protocol.SystemError, "the Proxy cannot reach broker %s: %v", broker, err)
 	}
-	rpc.SetBrokerName(&cmd, broker)
+	return resp, err
+}
+
+// link is a session's connection to a Broker. addr and conn are empty for the Broker in this process.
+type link struct {
+	broker, addr string
+	conn         remoting.Peer
+}
+
+func (se *session) connect(ctx context.Context, broker string, write bool) (l link, err error) {
+	l.broker = broker
+	if l.addr, err = se.server.addrOf(ctx, broker, write); l.addr != "" {
+		l.conn, err = se.brokers.Peer(ctx, l.addr)
+	}
+	return l, err
+}
+
+// send sends cmd with the permissions of the client only. The request of an unauthenticated client stays unsigned.
+func (r *request) send(ctx context.Context, l link, original *protocol.Command) (*protocol.Command, error) {
+	cfg, cmd := &r.server.cfg, *original
+	ctx, cmd.Fields = access.As(ctx, r.user), slices.Clone(cmd.Fields)
+	if l.addr == "" {
+		resp, err := cfg.Local.Handle(ctx, r.session, &cmd)
+		if errors.Is(err, remoting.ErrClosed) {
+			err = rpc.NotSentError{Err: err}
+		}
+		return resp, err
+	}
+	rpc.SetBrokerName(&cmd, l.broker)
 	cmd.SetField(protocol.ExtForClient, "true")
 	if guard := cfg.Guard(); guard != nil && r.user != "" {
 		cmd = *guard.Sign(ctx, &cmd, r.RemoteAddr())
 	}
-	resp, err := r.brokers.Call(ctx, addr, &cmd)
-	if err != nil && ctx.Err() != context.Canceled {
-		cfg.Cluster.InvalidateBrokers() // the master may have changed
-		return nil, protocol.Errorf(protocol.SystemError, "the Proxy cannot reach broker %s: %v", broker, err)
-	}
-	return resp, err
+	return r.brokers.Call(ctx, l.addr, &cmd)
 }
 
 // addrOf returns the address of the master of a Broker name or, if there is none and the request is no write, of its
@@ -107,8 +129,7 @@ func (s *Server) addrOf(ctx context.Context, broker string, write bool) (string,
 	hasMaster := addrs[0] != "" && (!isLocal || addrs[0] != local.ToldAddr())
 	switch {
 	case write && !hasMaster && (isLocal || len(addrs) > 0):
-		s.cfg.Cluster.InvalidateBrokers() // the master may be back
-		s.warnings.Warn().Str("broker", broker).Msg("rejected a remoting write request because its Broker has no master")
+		s.warnings.Warn().Str("broker", broker).Msg("a remoting write request is delayed or rejected because its Broker has no master")
 		return "", protocol.Errorf(protocol.ServiceNotAvailable, "broker %s has no master", broker)
 	case len(addrs) > 0:
 		if addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))]; !isLocal || addr != local.ToldAddr() {
@@ -133,11 +154,7 @@ func respond(c *remoting.Call, resp *protocol.Command, err error) error {
 		return err
 	}
 	c.Note = brokerResponse{}
-	c.SetStatus(resp.Code, resp.Remark)
-	for _, f := range resp.Fields {
-		c.SetField(f.Key, f.Value)
-	}
-	c.SetBody(resp.Body)
+	clientrelay.CopyResponse(c, resp)
 	return nil
 }
 
@@ -147,26 +164,4 @@ func (se *session) Oneway(req *protocol.Command) error {
 		se.server.recordCheck(req)
 	}
 	return se.Peer.Oneway(req)
-}
-
-// callbacks returns the handlers that forward the requests of remote Brokers to the client.
-func (se *session) callbacks() *remoting.Mux {
-	mux, lane := remoting.NewMux(se.server.cfg.Log), remoting.NewLane("callbacks", maxCallbacks, false)
-	inline := remoting.NewLane("notifications", 0, true)
-	for _, code := range []int32{protocol.NotifyConsumerIDsChanged, protocol.CheckTransactionState, protocol.ResetConsumerClientOffset} {
-		remoting.Handle(mux, code, inline, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
-			req := *c.Request()
-			req.Body = slices.Clone(req.Body)
-			return nil, se.Oneway(&req)
-		}, noEstimate)
-	}
-	for _, code := range []int32{protocol.GetConsumerStatusFromClient, protocol.GetConsumerRunningInfo, protocol.ConsumeMessageDirectly, protocol.PushReplyMessageToClient} {
-		remoting.Handle(mux, code, lane, func(ctx context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
-			ctx, cancel := clockwork.WithTimeout(ctx, se.server.cfg.Clock, callbackTimeout)
-			defer cancel()
-			resp, err := se.Call(ctx, c.Request())
-			return nil, respond(c, resp, err)
-		}, noEstimate)
-	}
-	return mux
 }
