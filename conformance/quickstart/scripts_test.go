@@ -164,3 +164,21 @@ func TestLogsAreRotated(t *testing.T) {
 	require.Len(t, old, 1)
 	u.Shutdown("namesrv", p)
 }
+
+func TestShutdownWaitsForTheExit(t *testing.T) {
+	u := newUser(t)
+	p := u.Start("mqnamesrv")
+	status, out := u.Run(nil, "mqshutdown", "namesrv", "--wait=soon")
+	require.Equal(t, "--wait=soon: not a number of seconds\n", out)
+	require.Equal(t, 1, status)
+
+	require.NoError(t, syscall.Kill(p.PID(), syscall.SIGSTOP))
+	status, out = u.Run(nil, "mqshutdown", "--wait=0", "namesrv")
+	require.Contains(t, out, fmt.Sprintf("The mqnamesrv(%d) is still running after 0 s.\n", p.PID()))
+	require.Equal(t, 2, status)
+
+	resume := time.AfterFunc(time.Second, func() { _ = syscall.Kill(p.PID(), syscall.SIGCONT) })
+	out = u.MustRun(nil, "mqshutdown", "namesrv", "--wait")
+	require.False(t, resume.Stop(), "it has waited for the stopped process")
+	require.Contains(t, out, fmt.Sprintf("Send shutdown request to mqnamesrv(%d) OK\nThe mqnamesrv(%[1]d) has exited.\n", p.PID()))
+}
