@@ -214,6 +214,7 @@ Options of every command (rocketd only):
 const extensionsHelp = `
 Further commands in rocketd:
    doctor                              Diagnose the cluster, or one consumer group or topic.
+   voters                              List, add, remove or replace election voters or controllers.
    updateAclConfig                     Create or update an ACL 1.0 account.
    deleteAclConfig                     Delete an ACL 1.0 account.
    getAclConfig                        List the ACL 1.0 accounts.
@@ -240,7 +241,7 @@ func Names() []string {
 }
 
 func allCommands() []*command {
-	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand()})
+	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand()})
 }
 
 func find(name string) *command {

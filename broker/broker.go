@@ -118,6 +118,7 @@ type Broker struct {
 	parked *longpoll.Table
 
 	replication *replication.Manager
+	syncGate    replication.SyncGate
 	cluster     *cluster.Client
 	levels      *delay.Levels
 	timer       *delay.Timer // nil if timerWheelEnable=false

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// health.go: the readiness check behind /readyz.
+// health.go: the checks behind /readyz and /readyz?sync.
 
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"rocketd/broker/internal/replication"
 	"rocketd/protocol"
 )
 
 // CheckReady returns nil if the Broker accepts messages and has registered with a NameServer, and otherwise the reason
 // in one sentence. A NameServer outage after that does not affect readiness, because clients keep their cached routes.
 func (b *Broker) CheckReady() error {
-	select {
-	case <-b.lifecycle.ready:
-	default:
-		return errors.New("the broker is starting: opening the store")
+	if err := b.checkStarted(); err != nil {
+		return err
 	}
 	cfg := b.cfg.Load()
 	switch {
@@ -33,4 +33,28 @@ func (b *Broker) CheckReady() error {
 		return err
 	}
 	return b.registrar.CheckReady()
+}
+
+func (b *Broker) checkStarted() error {
+	select {
+	case <-b.lifecycle.ready:
+		return nil
+	default:
+		return errors.New("the broker is starting: opening the store")
+	}
+}
+
+// CheckInSync returns nil if this replica is in sync, so that the next server may be restarted, and otherwise the reason.
+// It may query the master and the NameServers. Unlike CheckReady it accepts a Broker that is being drained.
+func (b *Broker) CheckInSync(ctx context.Context) error { return b.checkInSync(ctx, &b.syncGate) }
+
+// CheckInSync is Broker.CheckInSync for a Broker that must also be able to vote.
+func (m *Member) CheckInSync(ctx context.Context) error {
+	return m.current.Load().checkInSync(ctx, &m.syncGate)
+}
+
+func (b *Broker) checkInSync(ctx context.Context, gate *replication.SyncGate) error {
+	return gate.Check(ctx, b.replication, replication.Serving{
+		Starting: b.checkStarted(), Stopping: b.lifecycle.stopping.Load(), Unregistered: b.registrar.CheckReady(),
+	})
 }

@@ -56,6 +56,7 @@ type Member struct {
 	ready      chan struct{}
 	readyOnce  sync.Once
 	checkStore func() error // fails if this Broker must not take part in elections with its store
+	syncGate   replication.SyncGate
 
 	controller *controllerclient.Client // the same value as voter in controller mode; otherwise nil
 }

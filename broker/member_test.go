@@ -46,6 +46,8 @@ type memberGroup struct {
 	partitioned string // the partitioned host
 	oldRelease  string // metadata polls whose body contains this text are handled as by an earlier release; empty: none
 	conns       map[net.Conn][2]string
+	haStalled   bool // see stallReplication
+	haConns     []net.Conn
 }
 
 type liveMember struct {
@@ -159,7 +161,7 @@ func (g *memberGroup) dial(from string) func(ctx context.Context, network, addr 
 		if g.partitioned != "" && (g.partitioned == from || g.partitioned == to) && from != "client" {
 			return nil, errors.New("network partition")
 		}
-		conn, err := g.network.Dial(ctx, network, addr)
+		conn, err := g.dialHA(ctx, network, addr)
 		if err == nil {
 			g.conns[conn] = [2]string{from, to}
 		}

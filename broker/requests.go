@@ -197,6 +197,9 @@ func (b *Broker) electionRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.ControllerGetSyncStateData, l.relay, b.replication.SyncStateData, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.GetBrokerEpochCache, l.admin, b.replication.BrokerEpochs, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.NotifyBrokerRoleChanged, l.admin, b.replication.RoleChanged, remoting.NeedsCluster(protocol.Update))
+	// These are in internal/replication/voters.go.
+	remoting.Handle(m, protocol.GetVoters, l.relay, b.replication.GetVoters, remoting.NeedsCluster(protocol.Get))
+	remoting.Handle(m, protocol.UpdateVoters, l.relay, b.replication.UpdateVoters, remoting.NeedsCluster(protocol.Update))
 }
 
 // adminRequests registers the requests of mqadmin, dashboards and exporters.

@@ -140,6 +140,8 @@ func goodRequests(stored, half, givenUp *message.Message) map[int32]goodRequest 
 		protocol.GetBrokerHAStatus:                    {},
 		protocol.NotifyMinBrokerIDChange:              {"minBrokerId=1 minBrokerAddr=192.0.2.1:10911", ""},
 		protocol.ExchangeBrokerHAInfo:                 {"masterHaAddress=192.0.2.1:10912 masterAddress=192.0.2.1:10911 masterFlushOffset=0", ""},
+		protocol.GetVoters:                            {"", ""},
+		protocol.UpdateVoters:                         {"remove=2", ""},
 		protocol.ControllerElectMaster:                {"clusterName=C brokerName=b brokerId=2 designateElect=true", ""},
 		protocol.NotifyBrokerRoleChanged:              {"masterBrokerId=1 masterEpoch=2", ""},
 		protocol.ControllerGetMetadataInfo:            {},
@@ -228,6 +230,7 @@ func TestEveryServedCodeHasAGoodRequest(t *testing.T) {
 		protocol.LitePullMessage, // INVOKE_BROKER_TO_RESET_OFFSET(222) runs first
 		// This Broker has no Raft voters:
 		protocol.ControllerElectMaster, protocol.ControllerGetMetadataInfo, protocol.ControllerGetSyncStateData, protocol.GetBrokerEpochCache,
+		protocol.GetVoters, protocol.UpdateVoters,
 	}
 	for _, code := range h.mux.Codes() {
 		good, ok := h.good[code]

@@ -7,7 +7,10 @@ package protocol
 import "strconv"
 
 // ownRequestNames are the requests that only rocketd has.
-var ownRequestNames = map[int32]string{GetHistory: "GET_HISTORY", GetRates: "GET_RATES", GetControllerTakeover: "GET_CONTROLLER_TAKEOVER"}
+var ownRequestNames = map[int32]string{
+	GetHistory: "GET_HISTORY", GetRates: "GET_RATES", GetVoters: "GET_VOTERS", UpdateVoters: "UPDATE_VOTERS",
+	GetControllerTakeover: "GET_CONTROLLER_TAKEOVER",
+}
 
 // RequestName returns the name of a request code, as in Java, or its number when no such code exists.
 func RequestName(code int32) string {

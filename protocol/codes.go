@@ -191,6 +191,8 @@ const (
 	GetHistory int32 = 9460
 	GetRates   int32 = 9461
 
+	GetVoters             int32 = 9467
+	UpdateVoters          int32 = 9468
 	GetControllerTakeover int32 = 9469
 )
 

@@ -31,6 +31,12 @@ type Part interface {
 	CheckReady() error
 }
 
+// replica is a Part that has its own check for /readyz?sync. For other parts that is CheckReady.
+type replica interface {
+	// CheckInSync returns nil if the server is in sync and able to vote, so that the next one may be restarted.
+	CheckInSync(ctx context.Context) error
+}
+
 const (
 	maxConnections  = 32
 	maxHeaderBytes  = 16 << 10
@@ -65,7 +71,8 @@ func New(log zerolog.Logger) *Server {
 // Metrics returns the registry with which servers register their metrics.
 func (s *Server) Metrics() prometheus.Registerer { return s.registry }
 
-// Add includes p in the readiness check, /readyz. Call it before Run.
+// Add includes p in the readiness check, /readyz. If p has a method CheckInSync(context.Context) error, /readyz?sync
+// calls that instead. Call Add before Run.
 func (s *Server) Add(p Part) { s.parts = append(s.parts, p) }
 
 // Mount serves h at an http.ServeMux pattern, for all methods. metricsExporterType only selects the listen address of
@@ -132,7 +139,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/{$}", readOnly(func(w http.ResponseWriter, _ *http.Request) {
-		writeText(w, http.StatusOK, "/metrics  Prometheus metrics\n/healthz  liveness: 200 while the process responds\n/readyz   readiness: 200 if ready, otherwise 503 and the reason")
+		writeText(w, http.StatusOK, "/metrics  Prometheus metrics\n/healthz  liveness: 200 while the process responds\n/readyz   readiness: 200 if ready, otherwise 503 and the reason. With ?sync: 200 if the next server may be restarted")
 		if s.mounted[ConsolePath] != nil {
 			fmt.Fprintln(w, ConsolePath+" web console")
 		}
@@ -176,9 +183,13 @@ func (s *Server) metrics() http.Handler {
 	})
 }
 
-func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	for _, p := range s.parts {
-		if err := p.CheckReady(); err != nil {
+		check := p.CheckReady
+		if replica, ok := p.(replica); ok && r.URL.Query().Has("sync") {
+			check = func() error { return replica.CheckInSync(r.Context()) }
+		}
+		if err := check(); err != nil {
 			writeText(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}

@@ -67,6 +67,23 @@ func fetch(t *testing.T, method, url string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
+// lagging is a Part that is ready, but not in sync.
+type lagging struct{ part }
+
+func (*lagging) CheckInSync(context.Context) error { return errors.New("this slave is behind") }
+
+func TestOnlyReadyzWithSyncChecksReplication(t *testing.T) {
+	s := New(zerolog.Nop())
+	s.Add(new(part))
+	s.Add(new(lagging))
+	url := serve(t, s)
+	status, _ := fetch(t, "GET", url+"/readyz")
+	require.Equal(t, 200, status)
+	status, text := fetch(t, "GET", url+"/readyz?sync")
+	require.Equal(t, 503, status)
+	require.Equal(t, "this slave is behind\n", text)
+}
+
 func TestHealthAndMetrics(t *testing.T) {
 	s := New(zerolog.Nop())
 	first, second := part(""), part("the disk is full")

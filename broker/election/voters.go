@@ -8,6 +8,7 @@ package election
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -42,6 +43,9 @@ type Config struct {
 	Aside bool // if Raft cannot start, Run retries instead of failing the whole process
 }
 
+// ErrNoLeader means that a voter is able to vote, but has had no contact with a Raft leader recently.
+var ErrNoLeader = errors.New("this voter has no contact with a Raft leader")
+
 // minVoters is the smallest group that keeps its quorum when one voter fails.
 const minVoters = 3
 
@@ -52,21 +56,31 @@ func ParseVoters(list string) ([]Voter, error) {
 		if entry = strings.TrimSpace(entry); entry == "" {
 			continue
 		}
-		number, addr, _ := strings.Cut(entry, "@")
-		id, err := strconv.ParseInt(number, 10, 64)
-		host, port, addrErr := net.SplitHostPort(addr)
-		if _, portErr := strconv.ParseUint(port, 10, 16); err != nil || id < 0 || addrErr != nil || portErr != nil || host == "" {
+		next, ok := ParseVoter(entry)
+		if !ok {
 			return nil, fmt.Errorf("electionVoters: %q is not of the form id@host:port", entry)
 		}
-		if slices.ContainsFunc(voters, func(v Voter) bool { return v.ID == id || v.Addr == addr }) {
+		if slices.ContainsFunc(voters, func(v Voter) bool { return v.ID == next.ID || v.Addr == next.Addr }) {
 			return nil, fmt.Errorf("electionVoters: %q has the id or the address of another voter", entry)
 		}
-		voters = append(voters, Voter{id, addr})
+		voters = append(voters, next)
 	}
 	if len(voters) < minVoters {
 		return nil, fmt.Errorf("electionVoters: %d voters, but at least %d are needed to tolerate a failure. With two Brokers, a NameServer with the id 0 can be the third", len(voters), minVoters)
 	}
 	return voters, nil
+}
+
+// maxAddrBytes exceeds the longest host name and a port.
+const maxAddrBytes = 300
+
+// ParseVoter reads one entry of such a list.
+func ParseVoter(entry string) (v Voter, ok bool) {
+	number, addr, _ := strings.Cut(entry, "@")
+	id, err := strconv.ParseInt(number, 10, 64)
+	host, port, addrErr := net.SplitHostPort(addr)
+	_, portErr := strconv.ParseUint(port, 10, 16)
+	return Voter{id, addr}, err == nil && id >= 0 && addrErr == nil && portErr == nil && host != "" && len(addr) <= maxAddrBytes
 }
 
 // AddrOf returns a voter's address, or "" for an unknown id.

@@ -85,7 +85,7 @@ func (p *process) startNameServer(g *run.Group, cfg namesrv.Config, w *web.Serve
 		return nil, err
 	}
 	w.Add(n)
-	if err := p.startVoters(g, &cfg, w.Metrics()); err != nil {
+	if err := p.startVoters(g, &cfg, w); err != nil {
 		return nil, err
 	}
 	g.Go(stageNamesrv, "namesrv", n.Run)

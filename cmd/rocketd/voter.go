@@ -5,6 +5,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -21,12 +22,13 @@ import (
 	"rocketd/link"
 	"rocketd/namesrv"
 	"rocketd/remoting"
+	"rocketd/web"
 )
 
 // startVoters starts one Raft voter for each replica group in electionVoters. A voter that fails does not stop the
 // NameServer.
-func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, registry prometheus.Registerer) error {
-	registry = prometheus.WrapRegistererWith(cfg.Labels("", "nameserver", ""), registry)
+func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, w *web.Server) error {
+	registry := prometheus.WrapRegistererWith(cfg.Labels("", "nameserver", ""), w.Metrics())
 	if cfg.ElectionVoters == "" {
 		return nil
 	}
@@ -63,7 +65,23 @@ func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, registry promet
 		if err := registry.Register(voterMetric(node, port)); err != nil {
 			return err
 		}
+		w.Add(voterHealth{node, port})
 		g.Go(stageNamesrv, "voter "+port, node.Run)
+	}
+	return nil
+}
+
+// voterHealth affects only /readyz?sync: a NameServer serves topic routes without its vote.
+type voterHealth struct {
+	node *vote.Node
+	port string
+}
+
+func (voterHealth) CheckReady() error { return nil }
+
+func (v voterHealth) CheckInSync(context.Context) error {
+	if err := v.node.CheckVoter(); err != nil {
+		return fmt.Errorf("the election on port %s: %w", v.port, err)
 	}
 	return nil
 }

@@ -21,19 +21,20 @@ import (
 	"rocketd/internal/run"
 	"rocketd/internal/testkit"
 	"rocketd/namesrv"
+	"rocketd/web"
 )
 
 // voterFixture holds the configuration and goroutines of a NameServer's voters.
 type voterFixture struct {
 	*run.Group
-	t       *testing.T
-	cfg     namesrv.Config
-	metrics *prometheus.Registry
+	t   *testing.T
+	cfg namesrv.Config
+	web *web.Server
 }
 
 func newVoterFixture(t *testing.T, lists ...string) *voterFixture {
 	ctx, stop := context.WithCancel(t.Context())
-	c := &voterFixture{run.NewGroup(ctx), t, namesrv.DefaultConfig(), prometheus.NewRegistry()}
+	c := &voterFixture{run.NewGroup(ctx), t, namesrv.DefaultConfig(), web.New(zerolog.Nop())}
 	t.Cleanup(func() {
 		stop()
 		require.NoError(t, c.Wait())
@@ -73,11 +74,13 @@ func (c *voterFixture) broker(list string, id int64) (node *vote.Node, stop func
 }
 
 func (c *voterFixture) votes() (sum float64) {
-	families, err := c.metrics.Gather()
+	families, err := c.web.Metrics().(prometheus.Gatherer).Gather()
 	require.NoError(c.t, err)
 	for _, f := range families {
 		for _, m := range f.Metric {
-			sum += m.Gauge.GetValue()
+			if f.GetName() == "rocketd_namesrv_votes" {
+				sum += m.Gauge.GetValue()
+			}
 		}
 	}
 	return sum
@@ -95,7 +98,7 @@ func TestANameServerVotesForSeveralGroups(t *testing.T) {
 	}
 	lists := []string{newList(t), newList(t)}
 	c := newVoterFixture(t, lists...)
-	require.NoError(t, (&process{log: zerolog.Nop()}).startVoters(c.Group, &c.cfg, c.metrics))
+	require.NoError(t, (&process{log: zerolog.Nop()}).startVoters(c.Group, &c.cfg, c.web))
 	for _, list := range lists {
 		one, stop := c.broker(list, 1)
 		two, _ := c.broker(list, 2)
@@ -125,7 +128,7 @@ func TestNameServerKeepsRunningWhenVoterFails(t *testing.T) {
 		}
 		return len(b), nil
 	}), NoColor: true})
-	require.NoError(t, (&process{log: log}).startVoters(c.Group, &c.cfg, c.metrics))
+	require.NoError(t, (&process{log: log}).startVoters(c.Group, &c.cfg, c.web))
 	require.Contains(t, <-logged, "election-"+port)
 	require.Zero(t, c.votes())
 	require.NoError(t, os.Remove(folder))
@@ -144,6 +147,6 @@ func TestInvalidElectionVotersAreRejected(t *testing.T) {
 		"1@a:1;0@c:1":       "electionVoters: 2 voters, but at least 3 are needed to tolerate a failure. With two Brokers, a NameServer with the id 0 can be the third",
 	} {
 		cfg := namesrv.Config{ElectionVoters: list}
-		require.EqualError(t, (&process{log: zerolog.Nop()}).startVoters(run.NewGroup(t.Context()), &cfg, prometheus.NewRegistry()), want)
+		require.EqualError(t, (&process{log: zerolog.Nop()}).startVoters(run.NewGroup(t.Context()), &cfg, web.New(zerolog.Nop())), want)
 	}
 }

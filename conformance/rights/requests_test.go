@@ -31,6 +31,8 @@ const (
 var notInJava = []request{
 	{protocol.GetHistory, "topicName=T seconds=60", "", "Cluster: Get", ""},
 	{protocol.GetRates, "", "", "Cluster: Get", ""},
+	{protocol.GetVoters, "", "", "Cluster: Get", ""},
+	{protocol.UpdateVoters, "remove=2", "", "Cluster: Update", ""},
 }
 
 var toBroker = []request{

@@ -38,13 +38,13 @@ func (s *Server) metadata(context.Context, *remoting.Call, *protocol.Empty) (*me
 		leader = string(id)
 	}
 	resp := &metadata{Group: s.quorum.name}
-	for _, m := range s.quorum.members {
+	for _, m := range s.members() {
 		if !s.quorum.jRaft {
 			resp.Peers += m.id + ":"
 		}
 		resp.Peers += m.addr + ";"
 		if leader == strconv.FormatInt(m.raftID, 10) {
-			resp.LeaderID, resp.LeaderAddr, resp.IsLeader = m.id, m.addr, m == s.quorum.self
+			resp.LeaderID, resp.LeaderAddr, resp.IsLeader = m.id, m.addr, m.id == s.quorum.self.id
 		}
 	}
 	return resp, nil

@@ -121,7 +121,7 @@ func (c *Config) Validate() error {
 // member is one controller of the quorum.
 type member struct {
 	id       string
-	raftID   int64  // the position among the sorted ids, from 1
+	raftID   int64  // the position among the sorted ids, from 1; after an online change only Raft knows the real one
 	raftAddr string // equals addr with controllerType=DLedger
 	addr     string // for requests
 }
@@ -141,11 +141,11 @@ func (c *Config) quorum() (q quorum, err error) {
 	case strings.EqualFold(c.ControllerType, typeDLedger):
 		q = quorum{name: c.DLedgerGroup, key: "controllerDLegerPeers"}
 		for _, peer := range splitList(c.DLedgerPeers, ";") {
-			id, addr, _ := strings.Cut(peer, "-")
-			if id == "" || !isAddr(addr) {
+			m, ok := q.parseEntry(peer)
+			if !ok {
 				return q, fmt.Errorf("controllerDLegerPeers: %q is not ID-HOST:PORT, as in n0-127.0.0.1:9878", peer)
 			}
-			q.members = append(q.members, member{id: id, raftAddr: addr, addr: addr})
+			q.members = append(q.members, m)
 		}
 	case strings.EqualFold(c.ControllerType, typeJRaft):
 		q, selfKey, self = quorum{jRaft: true, name: c.JRaftGroupID, key: "jRaftInitConf"}, "jRaftServerId", c.JRaftServerID

@@ -181,7 +181,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 func (s *Server) newVoter(listen link.Listen, dial link.Dial) *raftnode.Node {
 	var voters []raftnode.Voter
 	for _, m := range s.quorum.members {
-		voters = append(voters, raftnode.Voter{ID: m.raftID, Addr: m.raftAddr})
+		voters = append(voters, m.voter())
 	}
 	slices.SortFunc(voters, func(a, b raftnode.Voter) int { return cmp.Compare(a.ID, b.ID) })
 	return raftnode.New(raftnode.Config{

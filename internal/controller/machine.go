@@ -126,7 +126,7 @@ func (m *machine) Serve(ctx context.Context, r *raft.Raft) {
 		var retry <-chan time.Time
 		m.StepDown()
 		if term := r.CurrentTerm(); r.State() == raft.Leader {
-			if m.voter.Await(r.Barrier(0)) == nil {
+			if m.voter.AwaitBarrier(r) == nil {
 				m.lead.Store(&lead{r, term, m.clock.Now()})
 				m.elected.Notify()
 			} else {

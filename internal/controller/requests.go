@@ -39,6 +39,10 @@ func (s *Server) requests(audit *access.Audit, check access.Check) *remoting.Mux
 	remoting.Handle(m, protocol.GetControllerConfig, other, measured(s, s.getConfig), remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.UpdateControllerConfig, other, measured(s, s.updateConfig), remoting.NeedsCluster(protocol.Update))
 
+	// Changes of the members (voters.go).
+	remoting.Handle(m, protocol.GetVoters, other, s.getVoters, remoting.NeedsCluster(protocol.Get))
+	remoting.Handle(m, protocol.UpdateVoters, other, s.updateVoters, remoting.NeedsCluster(protocol.Update))
+
 	// Other members (takeover.go).
 	remoting.Handle(m, protocol.GetControllerTakeover, other, s.getTakeover, remoting.NeedsCluster(protocol.Get))
 	return m

@@ -10,6 +10,9 @@
 //
 // A majority must have kept its state. In the very first election no voter has state, so all may vote once all have
 // responded. The other voters need no support for this: the queries are pre-vote requests.
+//
+// If the members were changed online, the newcomer first learns them (status.go), because its key may be outdated. A
+// member that was added as a non-voter needs only a majority of the voters, so it can replace one that is down.
 
 package raftnode
 
@@ -41,7 +44,10 @@ func (n *Node) join(ctx context.Context, f *storage, g *gate) error {
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		if err := f.initNewcomer(term, n.Configuration()); err != nil {
+		if err := n.checkKey(n.current()); err != nil {
+			n.Log.Warn().Err(err).Msg("this voter joins its group, but will not start again with this list")
+		}
+		if err := f.initNewcomer(term, n.current().configuration()); err != nil {
 			return err
 		}
 	}
@@ -80,13 +86,15 @@ type survey struct {
 	newcomers   []int64 // ids of the other voters that have no Raft state
 	notAhead    int     // number of voters whose Raft log is not ahead of this voter's
 	term        uint64  // the highest term of any voter
+	nonVoter    bool    // this voter is confirmed as a non-voter, and the other fields describe the most recent Raft log
+	excluded    bool    // this voter is not a member, or the members have changed during the survey
 }
 
-// suffices reports whether all other voters responded, and either a majority has kept its Raft state or no election has
-// taken place yet. A single voter has nobody to wait for.
+// suffices reports whether all other voters responded, and either they all or a majority have kept their Raft state, or
+// no election has taken place yet.
 func (n *Node) suffices(s survey, last entry) bool {
-	veryFirst := s.notAhead == s.peers && last == initialEntry
-	return s.responses == s.peers && (s.peers == 0 || veryFirst || s.isMajority())
+	veryFirst := s.notAhead == s.peers && last == initialEntry && !n.current().changed()
+	return s.nonVoter || !s.excluded && s.responses == s.peers && (len(s.newcomers) == 0 || veryFirst || s.isMajority())
 }
 
 // isMajority reports whether the voters that have kept their state form a quorum.
@@ -101,7 +109,7 @@ func (n *Node) surveyUntil(ctx context.Context, term uint64, own func() (entry, 
 		if err != nil {
 			return 0, err
 		}
-		s := n.surveyPeers(term, last, leader)
+		s := n.surveyGroup(term, last, leader)
 		if term = s.term; enough(s, last) {
 			return term, nil
 		}
@@ -116,10 +124,37 @@ func (n *Node) surveyUntil(ctx context.Context, term uint64, own func() (entry, 
 	}
 }
 
-func (n *Node) surveyPeers(term uint64, last entry, leader string) survey {
-	s := survey{peers: len(n.Voters) - 1, unreachable: zerolog.Arr(), term: term}
-	for _, v := range n.Voters {
-		if v.ID == n.Self {
+// surveyGroup surveys the voters that this one knows, and then checks that they are still the group's voters.
+func (n *Node) surveyGroup(term uint64, last entry, leader string) survey {
+	m, own := n.current(), n.own()
+	var s survey
+	member, isMember := m.member(own.sameEntry)
+	if !isMember || member.NonVoter {
+		s = survey{unreachable: zerolog.Arr(), term: term, excluded: true}
+	} else {
+		s = n.surveyPeers(m, term, last, leader)
+	}
+	g := n.queryAll()
+	if g.newest == nil {
+		return s
+	}
+	if n.raft.Load() == nil {
+		n.setMembers(g.newest)
+	}
+	s.excluded = s.excluded || !slices.Equal(g.newest.Members, m.Members)
+	if g.confirmsNonVoter(own) {
+		s = survey{unreachable: zerolog.Arr(), term: max(term, g.term), nonVoter: true, peers: 1}
+		if !last.before(g.last) {
+			s.notAhead = 1
+		}
+	}
+	return s
+}
+
+func (n *Node) surveyPeers(m *membership, term uint64, last entry, leader string) survey {
+	s := survey{peers: len(m.voters()) - 1, unreachable: zerolog.Arr(), term: term}
+	for _, v := range m.voters() {
+		if v.ID == n.selfIn(m) {
 			continue
 		}
 		err := n.Probe(v.ID)
@@ -164,7 +199,7 @@ func (n *Node) compare(v Voter, term *uint64, last entry, leader string) (notAhe
 // mismatch of id and address also distinguishes the request from a real pre-vote.
 func (n *Node) preVote(id int64, sender string, term uint64, last entry) (resp raft.RequestPreVoteResponse, err error) {
 	request := raft.RequestPreVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(idOf(n.Self)), Addr: []byte(sender)},
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(idOf(n.self())), Addr: []byte(sender)},
 		Term:      term, LastLogIndex: last.index, LastLogTerm: last.term,
 	}
 	err = n.transport.Load().RequestPreVote(idOf(id), raft.ServerAddress(n.addrOf(id)), &request, &resp)
@@ -173,13 +208,14 @@ func (n *Node) preVote(id int64, sender string, term uint64, last entry) (resp r
 
 // isComparison reports whether a pre-vote request is only a query by a voter without Raft state (see preVote).
 func (n *Node) isComparison(request *raft.RequestPreVoteRequest) bool {
-	return !slices.ContainsFunc(n.Voters, func(v Voter) bool {
+	return !slices.ContainsFunc(n.current().voters(), func(v Voter) bool {
 		return string(idOf(v.ID)) == string(request.ID) && v.Addr == string(request.Addr)
 	})
 }
 
 const (
 	noMajority        = "the Raft quorum is lost: there is no majority of voters, so there is no master"
+	notMember         = "this server is not a member of the Raft group; add it with mqadmin voters, or stop it if it was removed"
 	noVoteYet         = "this voter has no Raft state, after a first start or a lost directory, and is waiting for all other voters to respond"
 	majorityLostState = "a majority of the voters has no Raft state, so no master can be elected. Restore their election directories, or see docs/high-availability.md to reset the election"
 )
@@ -187,7 +223,11 @@ const (
 // logSurvey logs why a newcomer cannot vote yet, unless the reason equals last. It returns the reason.
 func (n *Node) logSurvey(s survey, last string) string {
 	text := noVoteYet
-	switch {
+	switch _, isMember := n.current().member(n.own().sameEntry); {
+	case !isMember:
+		text = notMember
+	case s.excluded || s.nonVoter:
+		return last
 	case s.responses == s.peers && !s.isMajority():
 		text = majorityLostState
 	case !s.isMajority():

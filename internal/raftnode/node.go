@@ -30,13 +30,9 @@ const (
 	quorumWarnAfter = 5 * time.Second
 	// restartInterval is the pause before Raft is restarted after a failure.
 	restartInterval = 2 * time.Second
+	// electionGrace is how long CheckVoter tolerates the loss of the leader, so that an election does not fail it.
+	electionGrace = 10 * time.Second
 )
-
-// Voter is one member of a Raft quorum.
-type Voter struct {
-	ID   int64
-	Addr string // host:port for Raft traffic
-}
 
 // Machine is the replicated state machine. Raft may be restarted, and then applies old snapshots and entries again.
 type Machine interface {
@@ -51,9 +47,9 @@ type Machine interface {
 
 // Config is the configuration and the dependencies of one voter.
 type Config struct {
-	Voters    []Voter
-	VotersKey string // the configuration key that lists the voters, for errors
-	Protocol  string // starts the handshake, which must be the same on all voters
+	Voters    []Voter // as the configuration key lists them; membership.go says when they apply
+	VotersKey string  // the configuration key that lists the voters, for errors
+	Protocol  string  // starts the handshake, which must be the same on all voters
 	Self      int64
 	Bind      string // the address to listen on
 	Dir       string // directory of the Raft state; empty: in memory, for tests
@@ -78,12 +74,24 @@ type Node struct {
 	opened     chan struct{}                         // closed when the port and the files are open for the first time
 	transfers  transferWatch
 
-	mu     sync.Mutex
-	reason string // the last logged reason why this voter cannot vote
+	stream       atomic.Pointer[streamLayer] // the Raft port; set with transport
+	storage      atomic.Pointer[storage]     // set before raft
+	missedChange atomic.Bool                 // other voters have reported the first online change, which this one lacks
+
+	changing   chan struct{} // full during a change of the members. A wait for a mutex would stop the virtual time of tests
+	changeTerm uint64        // the term in which the change in progress was decided
+
+	mu      sync.Mutex
+	members *membership // see current
+	reason  string      // the last logged reason why this voter cannot vote
 }
 
 // New returns a voter. It takes part in elections while Run runs.
-func New(cfg Config) *Node { return &Node{Config: cfg, opened: make(chan struct{})} }
+func New(cfg Config) *Node {
+	n := &Node{Config: cfg, opened: make(chan struct{}), changing: make(chan struct{}, 1)}
+	n.members = n.configured()
+	return n
+}
 
 // Opened is closed once the voter has opened its port and its files, and the files match its configuration.
 func (n *Node) Opened() <-chan struct{} { return n.opened }
@@ -100,13 +108,26 @@ func (n *Node) markOpened() {
 // loss of its Raft state.
 func (n *Node) Votes() bool { return n.votes.Load() }
 
-func (n *Node) addrOf(id int64) string {
-	for _, v := range n.Voters {
-		if v.ID == id {
-			return v.Addr
-		}
+// ErrNoLeader means that a voter is able to vote, but has had no contact with a leader recently.
+var ErrNoLeader = errors.New("this voter has no contact with a Raft leader")
+
+// CheckVoter returns nil if this voter counts for the quorum, so that another one may be restarted.
+func (n *Node) CheckVoter() error {
+	r := n.raft.Load()
+	member, isMember := n.current().member(n.own().sameEntry)
+	switch {
+	case !isMember:
+		return errors.New("this server is not a member of the Raft group: add it with mqadmin voters")
+	case r == nil || !n.Votes():
+		return errors.New("this voter cannot vote: it has no Raft state yet, or its disk has failed")
+	case member.NonVoter:
+		return errors.New("this server is a non-voter until it has caught up with the Raft log")
 	}
-	return ""
+	// The commit index is 0 after a restart, until the leader replicates to this voter again.
+	if _, leader := r.LeaderWithID(); r.CommitIndex() == 0 || leader == "" && n.Clock.Since(r.LastContact()) >= electionGrace {
+		return ErrNoLeader
+	}
+	return nil
 }
 
 // Run takes part in elections until ctx ends. If Raft fails, usually because of the disk, Run restarts it after a
@@ -158,6 +179,6 @@ var errRaftTimeout = errors.New("the Raft operation timed out")
 // Probe fails if another voter is unreachable or may not vote. Raft would spend many seconds trying to transfer
 // leadership to such a voter. The probe is a pre-vote for term 0, which has no side effect.
 func (n *Node) Probe(id int64) error {
-	_, err := n.preVote(id, n.addrOf(n.Self), 0, entry{})
+	_, err := n.preVote(id, n.own().Addr, 0, entry{})
 	return err
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -36,6 +35,9 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.close()) }()
+	if err := n.loadMembers(f); err != nil {
+		return err
+	}
 	if f.empty {
 		n.markOpened() // there are no stored voters to check, and join waits for the other voters
 	}
@@ -63,15 +65,14 @@ func (n *Node) runRaft(ctx context.Context) (err error) {
 		}
 		end()
 	})()
-	if err := n.checkVoters(r); err != nil {
-		return err
-	}
 	n.started = true
 	n.markOpened()
 	n.swapReason("")
+	n.storage.Store(f)
 	n.raft.Store(r)
 	defer n.raft.Store(nil)
-	parts.Go(func() { n.monitorQuorum(ctx, r) })
+	parts.Go(func() { n.monitorQuorum(ctx, r, fail) })
+	parts.Go(func() { n.promoteNonVoters(ctx, r) })
 	parts.Go(func() {
 		if err := n.awaitCaughtUp(ctx, r, f); err != nil {
 			fail(err)
@@ -109,7 +110,7 @@ func (n *Node) newRaft(p failStopStore, snapshots raft.SnapshotStore, g *gate) (
 // RaftConfig returns the timeouts and limits with which Raft runs.
 func (n *Node) RaftConfig() *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = idOf(n.Self)
+	c.LocalID = idOf(n.self())
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = Timeout, Timeout, Timeout
 	c.SnapshotThreshold, c.TrailingLogs = changesPerSnapshot, changesPerSnapshot
 	c.Logger = newRaftLogger(n.Log)
@@ -120,7 +121,7 @@ func idOf(voter int64) raft.ServerID { return raft.ServerID(strconv.FormatInt(vo
 
 // Connect opens the Raft port. The connections to other voters are closed when ctx ends.
 func (n *Node) Connect(ctx context.Context) (*raft.NetworkTransport, error) {
-	own := n.addrOf(n.Self)
+	own := n.own().Addr
 	_, port, err := net.SplitHostPort(own)
 	if err != nil {
 		return nil, fmt.Errorf("%s: the list does not include this voter's id %d", n.VotersKey, n.Self)
@@ -129,47 +130,14 @@ func (n *Node) Connect(ctx context.Context) (*raft.NetworkTransport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot listen on port %s: %w", n.VotersKey, port, err)
 	}
+	stream := &streamLayer{Listener: l, n: n, ctx: ctx}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  &streamLayer{Listener: l, addr: own, handshake: handshakeOf(n.Protocol, n.Voters), clock: n.Clock, dial: n.Dial, ctx: ctx},
-		MaxPool: 2, Timeout: Timeout, Logger: newRaftLogger(n.Log), ServerAddressProvider: addressBook(n.Voters),
+		Stream: stream, MaxPool: 2, Timeout: Timeout, Logger: newRaftLogger(n.Log), ServerAddressProvider: n,
 	})
+	n.stream.Store(stream)
 	n.transport.Store(transport)
 	return transport, nil
 }
 
-// addressBook resolves voters by the configured list rather than Raft's stored configuration, so addresses can
-// change.
-type addressBook []Voter
-
-func (b addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	for _, v := range b {
-		if idOf(v.ID) == id {
-			return raft.ServerAddress(v.Addr), nil
-		}
-	}
-	return "", fmt.Errorf("the list of voters has no voter %s", id)
-}
-
-// Configuration returns the voters as a Raft configuration.
-func (n *Node) Configuration() (c raft.Configuration) {
-	for _, v := range n.Voters {
-		c.Servers = append(c.Servers, raft.Server{ID: idOf(v.ID), Address: raft.ServerAddress(v.Addr)})
-	}
-	return c
-}
-
-// checkVoters verifies that the list of voters has the same ids as the stored Raft configuration.
-func (n *Node) checkVoters(r *raft.Raft) error {
-	now := r.GetConfiguration()
-	if err := now.Error(); err != nil {
-		return err
-	}
-	before, voters := now.Configuration().Servers, n.Configuration().Servers
-	for _, v := range voters {
-		same := func(b raft.Server) bool { return b.ID == v.ID }
-		if !slices.ContainsFunc(before, same) || len(before) != len(voters) {
-			return fmt.Errorf("%s differs from the voters stored in %s: see docs/high-availability.md for how to change the voters", n.VotersKey, n.Dir)
-		}
-	}
-	return nil
-}
+// Configuration returns the voters in the key as a Raft configuration.
+func (n *Node) Configuration() raft.Configuration { return n.configured().configuration() }

@@ -204,6 +204,30 @@ func (f *storage) last() (end entry, err error) {
 	return end, err
 }
 
+// configuration returns the latest Raft configuration in the Raft log, or else that of the newest snapshot.
+func (f *storage) configuration() (c raft.Configuration, err error) {
+	err = guarded(func() error {
+		snapshots, err := f.snapshots.List()
+		if err != nil {
+			return err
+		}
+		from := uint64(0)
+		if len(snapshots) > 0 {
+			c, from = snapshots[0].Configuration, snapshots[0].Index
+		}
+		index, err := f.LastIndex()
+		for ; err == nil && index > from; index-- {
+			var e raft.Log
+			if err = f.GetLog(index, &e); err == nil && e.Type == raft.LogConfiguration {
+				c = raft.DecodeConfiguration(e.Data)
+				break
+			}
+		}
+		return err
+	})
+	return c, err
+}
+
 // initNewcomer initializes a voter without Raft state: it records a dummy vote in term and writes the first Raft log
 // entry. The entry is written last, so that an interrupted initialization is repeated.
 func (f *storage) initNewcomer(term uint64, voters raft.Configuration) error {

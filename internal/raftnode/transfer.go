@@ -7,6 +7,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,11 +22,14 @@ var errTransferStuck = errors.New("a transfer of Raft leadership has not ended, 
 // replicates to the target. If leadership is lost meanwhile, this voter rejects all entries whenever it is leader again.
 type transferWatch struct {
 	restart      context.CancelCauseFunc // stops the running Raft instance
-	blockedSince time.Time               // since when a transfer has blocked every barrier; used only by Barrier
+	blockedSince time.Time               // since when a transfer has blocked every barrier; used only by watchTransfer
 }
 
 // Transfer passes the leadership of r to another voter.
 func (n *Node) Transfer(r *raft.Raft, id int64) error {
+	if member, isMember := n.current().byID(id); !isMember || member.NonVoter {
+		return fmt.Errorf("%d is not a voter", id)
+	}
 	if err := n.Probe(id); err != nil {
 		return err
 	}
@@ -34,8 +38,14 @@ func (n *Node) Transfer(r *raft.Raft, id int64) error {
 
 // Barrier waits until the leader r has applied all earlier entries. If repeated calls show that a transfer is stuck, it
 // restarts Raft. Only Machine.Serve may call it.
-func (n *Node) Barrier(r *raft.Raft) error {
-	w, err := &n.transfers, r.Barrier(0).Error()
+func (n *Node) Barrier(r *raft.Raft) error { return n.watchTransfer(r.Barrier(0).Error()) }
+
+// AwaitBarrier is Barrier with the timeout of Await.
+func (n *Node) AwaitBarrier(r *raft.Raft) error { return n.watchTransfer(n.Await(r.Barrier(0))) }
+
+// watchTransfer records the result of a barrier, and returns it.
+func (n *Node) watchTransfer(err error) error {
+	w := &n.transfers
 	switch {
 	case !errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		w.blockedSince = time.Time{}

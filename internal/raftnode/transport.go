@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // transport.go: the connections between voters. Each starts with a handshake line that lists the voters, so that a
-// voter with a different list, or any other client of the port, is rejected.
+// voter with a different list, or any other client of the port, is rejected. After an online change of the members the
+// line has the digest of the last such list instead, which a voter that has missed the change recognizes too.
 
 package raftnode
 
 import (
-	"bytes"
+	"bufio"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -17,33 +19,52 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
+
+	"rocketd/compat/fastjson"
 )
 
-// handshakeTimeout is how long an incoming connection may take to send its handshake.
-const handshakeTimeout = 5 * time.Second
+const (
+	// handshakeTimeout is how long an incoming connection may take to send its handshake.
+	handshakeTimeout = 5 * time.Second
+	// maxHandshakeBytes exceeds the handshake of the largest group.
+	maxHandshakeBytes = 32 << 10
+	// statusQuery follows the protocol's name in the line that requests a voter's status (status.go).
+	statusQuery = " status\n"
+)
 
 // streamLayer implements raft.StreamLayer.
 type streamLayer struct {
 	net.Listener
-	addr      string // this voter's address, as in the list of voters
-	handshake []byte
-	clock     clockwork.Clock
-	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
-	ctx       context.Context // outgoing connections are closed when this context ends
+	n   *Node
+	ctx context.Context // outgoing connections are closed when this context ends
 }
 
 // handshakeOf returns the handshake line, which is the same for voters with the same list.
-func handshakeOf(protocol string, voters []Voter) []byte {
+func handshakeOf(protocol string, voters []Voter) string {
 	var text strings.Builder
 	text.WriteString(protocol)
 	for _, v := range voters {
 		fmt.Fprintf(&text, " %d@%s", v.ID, v.Addr)
 	}
 	text.WriteByte('\n')
-	return []byte(text.String())
+	return text.String()
 }
 
-func (w *streamLayer) Addr() net.Addr { return voterAddr(w.addr) }
+func digest(handshake string) string {
+	sum := sha256.Sum256([]byte(handshake))
+	return fmt.Sprintf("%x", sum[:16])
+}
+
+func (n *Node) groupHandshake(m *membership) string { return n.Protocol + " group " + m.Group + "\n" }
+
+func (n *Node) handshake() string {
+	if m := n.current(); m.changed() {
+		return n.groupHandshake(m)
+	}
+	return handshakeOf(n.Protocol, n.Voters)
+}
+
+func (w *streamLayer) Addr() net.Addr { return voterAddr(w.n.own().Addr) }
 
 type voterAddr string
 
@@ -54,14 +75,14 @@ func (w *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.
 	if err := w.ctx.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := clockwork.WithTimeout(w.ctx, w.clock, timeout)
+	ctx, cancel := clockwork.WithTimeout(w.ctx, w.n.Clock, timeout)
 	defer cancel()
-	dialled, err := w.dial(ctx, "tcp", string(addr))
+	dialled, err := w.n.Dial(ctx, "tcp", string(addr))
 	if err != nil {
 		return nil, err
 	}
 	conn := outgoingConn{dialled, context.AfterFunc(w.ctx, func() { _ = dialled.Close() })}
-	if _, err := conn.Write(w.handshake); err != nil {
+	if _, err := io.WriteString(conn, w.n.handshake()); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil
@@ -83,41 +104,52 @@ func (w *streamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &incomingConn{Conn: conn, expected: w.handshake, clock: w.clock}, nil
+	return &incomingConn{Conn: conn, n: w.n}, nil
 }
 
 // incomingConn is an accepted connection. Its first Read verifies the handshake.
 type incomingConn struct {
 	net.Conn
-	expected []byte // the expected handshake; nil once it is verified
-	clock    clockwork.Clock
+	n        *Node
+	verified *bufio.Reader // the rest of the stream; nil until the handshake is verified
 }
 
 var errUnknownVoter = errors.New("the peer is not a voter with the same list of voters")
 
 func (g *incomingConn) Read(b []byte) (int, error) {
-	if g.expected != nil {
+	if g.verified == nil {
 		if err := g.readHandshake(); err != nil {
 			return 0, err
 		}
 	}
-	return g.Conn.Read(b)
+	return g.verified.Read(b)
 }
 
+// readHandshake verifies the handshake. It responds to a status query, and then returns io.EOF.
 func (g *incomingConn) readHandshake() error {
-	received := make([]byte, len(g.expected))
-	err := g.SetReadDeadline(g.clock.Now().Add(handshakeTimeout))
-	if err == nil {
-		_, err = io.ReadFull(g.Conn, received)
+	n, stream := g.n, bufio.NewReader(g.Conn)
+	if err := g.SetDeadline(n.Clock.Now().Add(handshakeTimeout)); err != nil {
+		return err
 	}
-	if err == nil && !bytes.Equal(received, g.expected) {
-		err = errUnknownVoter
+	var line []byte
+	for len(line) == 0 || line[len(line)-1] != '\n' {
+		next, err := stream.ReadByte()
+		if err != nil {
+			return err
+		}
+		if at := len(line); at == maxHandshakeBytes || at < len(n.Protocol) && next != n.Protocol[at] {
+			return errUnknownVoter
+		}
+		line = append(line, next)
 	}
-	if err == nil {
-		err = g.SetReadDeadline(time.Time{})
+	switch m, text := n.current(), string(line); {
+	case text == n.Protocol+statusQuery:
+		response, _ := fastjson.Marshal(n.ownStatus()) // cannot fail for this type
+		_, _ = g.Write(response)                       // the other voter reports the failure
+		return io.EOF
+	case text != n.groupHandshake(m) && digest(text) != m.Group:
+		return errUnknownVoter
 	}
-	if err == nil {
-		g.expected = nil
-	}
-	return err
+	g.verified = stream
+	return g.SetDeadline(time.Time{})
 }

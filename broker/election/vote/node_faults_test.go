@@ -50,6 +50,7 @@ type testVoter struct {
 	h           *cluster
 	id          int64
 	dir         string
+	key         []election.Voter // its electionVoters; nil: the first three
 	stop        func()
 	logs        strings.Builder // guarded by h.mu
 	partitioned bool            // guarded by h.mu: partitioned
@@ -102,9 +103,9 @@ func (v *testVoter) logged(what string) bool { return strings.Contains(v.text(),
 // prepare creates a node without running it.
 func (v *testVoter) prepare() {
 	v.stop()
-	var list []election.Voter
-	for _, other := range v.h.voters {
-		list = append(list, election.Voter{ID: other.id, Addr: fmt.Sprintf("10.0.0.%d:10913", other.id)})
+	list := v.key
+	if list == nil {
+		list = listOf(1, 2, 3)
 	}
 	v.Node = New(election.Config{
 		Voters: list, Self: v.id, Bind: fmt.Sprintf("10.0.0.%d", v.id), Dir: v.dir, Clock: clockwork.NewRealClock(),
@@ -192,7 +193,10 @@ func (h *cluster) commit() bool {
 		h.tokens++
 		next := v.State()
 		next.Reign, next.Requests = next.Reign+1, fmt.Sprint(h.tokens)
-		next.InSync = []election.Replica{{Broker: 1, Log: 101}, {Broker: 2, Log: 102}, {Broker: 3, Log: 103}}
+		next.InSync = nil
+		for _, other := range h.voters {
+			next.InSync = append(next.InSync, election.Replica{Broker: other.id, Log: 100 + other.id})
+		}
 		if v.Change(next) == nil {
 			version := next.Version + 1
 			require.Empty(h.t, h.committed[version], "version %d was committed again by voter %d", version, v.id)

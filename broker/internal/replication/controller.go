@@ -59,7 +59,7 @@ func (m *Manager) ControllerMetadata(_ context.Context, c *remoting.Call, _ *pro
 	resp := &protocol.ControllerMetadata{
 		Group: m.cfg.BrokerName, LeaderID: strconv.FormatInt(state.Master.Broker, 10), LeaderAddr: state.Requests, IsLeader: m.epoch.voter.Leads(),
 	}
-	for _, v := range m.epoch.voters {
+	for _, v := range m.epoch.currentVoters() {
 		resp.Peers += fmt.Sprintf("%d:%s;", v.ID, v.Addr)
 	}
 	return resp, nil
@@ -87,7 +87,7 @@ func (m *Manager) syncState(ctx context.Context, state *election.State) protocol
 	defer cancel()
 	addrs, _ := m.Cluster.Members(ctx) // on error, report the replicas without their addresses
 	all := protocol.SyncState{ElectedMaster: *masterOf(state), InSyncReplicas: []protocol.ReplicaIdentity{}, NotInSyncReplicas: []protocol.ReplicaIdentity{}}
-	for _, v := range m.epoch.voters {
+	for _, v := range m.epoch.currentVoters() {
 		r := protocol.ReplicaIdentity{BrokerName: m.cfg.BrokerName, BrokerID: v.ID, BrokerAddr: addrs[v.ID], Alive: m.ha.Who(v.ID).Log != 0}
 		if v.ID == state.Master.Broker {
 			r.BrokerAddr, r.Alive = state.Requests, true

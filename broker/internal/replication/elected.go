@@ -140,6 +140,7 @@ func (r *electedMaster) progressOf(replica election.Replica) replicaProgress {
 	return replicaProgress{
 		offset:         offset,
 		logReplaced:    handshake.Log != 0 && handshake.Log != replica.Log,
+		removed:        r.epoch.lacksVote(replica.Broker),
 		metadataStale:  handshake.TellsSettings && r.versions.isStale(replica.Broker, r.Clock.Now()),
 		metadataBehind: r.lacksVersion(replica.Broker, newest),
 	}

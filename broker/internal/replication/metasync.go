@@ -160,6 +160,7 @@ func (s *slave) syncMetadata(ctx context.Context) error {
 					s.Log.Info().Msg("this slave has resumed replicating metadata from the master")
 				}
 				failures = 0
+				s.syncedOnce.Store(true)
 			case ctx.Err() == nil && s.canSync():
 				switch failures++; failures {
 				case 1:

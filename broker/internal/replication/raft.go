@@ -35,7 +35,7 @@ func (r *raftMode) awaitsRole() bool                 { return false }
 func (r *raftMode) roleChanged()                     {}
 func (r *raftMode) openMaster()                      {}
 func (r *raftMode) minInSync() int                   { return int(r.Settings().InSyncReplicas) }
-func (r *raftMode) mayJoin(*ha.Replica) bool         { return true }
+func (r *raftMode) mayJoin(s *ha.Replica) bool       { return !r.epoch.lacksVote(s.Who.Broker) }
 func (r *raftMode) onConfirm(int64, []store.Arrival) {}
 func (r *raftMode) followsJava() bool                { return false }
 
@@ -47,12 +47,12 @@ func (r *raftMode) keepsLagging(_ []int64, elapsed time.Duration) bool {
 	default:
 		return false // a new master serves no consumers while it waits
 	}
-	slaves := slices.DeleteFunc(slices.Clone(r.epoch.voters), func(v election.Voter) bool { return v.ID == 0 || v.ID == r.epoch.self.Broker })
+	slaves := slices.DeleteFunc(slices.Clone(r.epoch.currentVoters()), func(v election.Voter) bool { return v.ID == 0 || v.ID == r.epoch.self.Broker })
 	state, _, _ := r.epoch.voter.Look()
 	target := r.laggingTarget
 	r.laggingTarget = r.maxOffset()
 	return elapsed < ReportTimeout && len(slaves) >= r.minInSync() && !slices.ContainsFunc(r.ha.Slaves(), func(s ha.Replica) bool {
-		return elapsed >= checkInterval && s.Has >= target && !slices.Contains(state.InSync, replicaOf(&s))
+		return elapsed >= checkInterval && s.Has >= target && r.mayJoin(&s) && !slices.Contains(state.InSync, replicaOf(&s))
 	})
 }
 

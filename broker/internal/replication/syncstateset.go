@@ -20,6 +20,7 @@ const maxLaggingChecks = 20
 type replicaProgress struct {
 	offset         int64 // how far the replica has fsynced the commit log; -1 if not connected
 	logReplaced    bool  // the replica has reconnected with a different commit log
+	removed        bool  // the replica is no longer a voter
 	metadataStale  bool  // the replica keeps failing to replicate metadata, or has stopped reporting
 	metadataBehind bool  // the replica lacks the newest metadata version
 }
@@ -128,9 +129,9 @@ func (s *syncStateSet) check(current, connected []election.Replica, target int64
 	return next, lagging
 }
 
-// lostData reports whether a member lacks confirmed messages or metadata, and so must not be elected.
+// lostData reports whether a member lacks confirmed messages, metadata or its vote, and so must not be elected.
 func (s *syncStateSet) lostData(r election.Replica, p replicaProgress) bool {
-	return p.logReplaced || p.metadataStale || p.offset >= 0 && p.offset < s.confirmOffset && r != s.master
+	return p.removed || p.logReplaced || p.metadataStale || p.offset >= 0 && p.offset < s.confirmOffset && r != s.master
 }
 
 // masterStalled reports whether the master's own fsync has lagged for as long as would evict a slave.

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// voters.go: the command voters, which lists and changes the Raft members of a replica group or of the controllers. Only
+// rocketd has it. Codes: 1005, 9467, 9468.
+
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"rocketd/admin/ask"
+	"rocketd/protocol"
+)
+
+// defaultVotersWait is how many seconds each step of a change may take.
+const defaultVotersWait = 60
+
+func votersCommand() *command {
+	return &command{
+		name: "voters", class: "VotersSubCommand", text: "List, add, remove or replace election voters or controllers.", run: voters,
+		options: []option{
+			{short: "a", long: "controllerAddress", arg: true, required: true, text: "The address of a controller, or of a Broker with electionVoters"},
+			{short: "ad", long: "add", arg: true, text: "Add a member, as in 4@10.0.0.4:10913 or n3-10.0.0.4:9878, and wait until it votes"},
+			{short: "rm", long: "remove", arg: true, text: "Remove the member with this id. With --add: after the new member has caught up"},
+			{short: "w", long: "wait", arg: true, text: "Seconds to wait for each step, 60 by default"},
+		},
+	}
+}
+
+// votersSession is one run of the command.
+type votersSession struct {
+	*session
+	o    parsedOptions
+	wait time.Duration
+}
+
+func voters(s *session, o parsedOptions) error {
+	v := votersSession{s, o, defaultVotersWait * time.Second}
+	if o.has("w") {
+		seconds, err := strconv.ParseUint(o.text("w"), 10, 31)
+		if err != nil {
+			return fmt.Errorf("--wait %s: not a number of seconds", o.text("w"))
+		}
+		v.wait = time.Duration(seconds) * time.Second
+	}
+	s.Timeout = electionTimeout
+	all, err := v.list() // fails at once if -a is wrong
+	if err != nil {
+		return err
+	}
+	if o.has("ad") {
+		if err := v.add(o.text("ad"), o.has("rm")); err != nil {
+			return err
+		}
+	}
+	if o.has("rm") {
+		if err := v.update(protocol.UpdateVotersHeader{Remove: o.text("rm")}); err != nil {
+			return err
+		}
+		s.printf("Removed %s. Stop that server, and remove it from the configuration of the others.\n", o.text("rm"))
+	}
+	if o.has("ad") || o.has("rm") {
+		if err := v.retry(func() (err error) { all, err = v.list(); return err }); err != nil {
+			return err
+		}
+	}
+	const row = "%-8s  %-24s  %-9s  %-7s  %s\n"
+	s.printf(row, "#ID", "#Address", "#Role", "#InSync", "#Status")
+	for _, m := range all.Members {
+		inSync := "-"
+		if m.InSync != nil {
+			inSync = strconv.FormatBool(*m.InSync)
+		}
+		s.printf(row, m.ID, m.Addr, m.Role, inSync, cmp.Or(m.Problem, "ok"))
+	}
+	return s.report(all)
+}
+
+func (v votersSession) list() (*protocol.Voters, error) {
+	return ask.Decode[protocol.Voters](v.callLeader(v.o, ask.Request(protocol.GetVoters, protocol.Empty{})))
+}
+
+// update requests a change. It may repeat the request, which the servers then ignore.
+func (v votersSession) update(h protocol.UpdateVotersHeader) error {
+	return v.retry(func() error {
+		_, err := v.callLeader(v.o, ask.Request(protocol.UpdateVoters, h))
+		return err
+	})
+}
+
+// add adds a member and waits until it votes. A Broker that replaces another one must also be in sync.
+func (v votersSession) add(entry string, replaces bool) error {
+	if err := v.update(protocol.UpdateVotersHeader{Add: entry}); err != nil {
+		return err
+	}
+	err := v.retry(func() error {
+		all, err := v.list()
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(all.Members, func(m protocol.VoterState) bool { return m.Entry == entry })
+		switch {
+		case i < 0:
+			return errors.New("the leader does not list it")
+		case all.Members[i].Role == "non-voter":
+			return errors.New("it is still a non-voter: " + cmp.Or(all.Members[i].Problem, "its promotion is pending"))
+		case replaces && all.Members[i].InSync != nil && !*all.Members[i].InSync:
+			return errors.New("it votes, but is not in the SyncStateSet yet")
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%s was added, but %s. Start it and repeat this command, or remove it", entry, ask.ReasonOf(err))
+	}
+	v.printf("Added %s. Add it to the configuration of the other members.\n", entry)
+	return nil
+}
+
+// retry repeats f for up to v.wait, unless a server rejects the request for another reason than an election.
+func (v votersSession) retry(f func() error) error {
+	for began := v.Clock.Now(); ; {
+		err := f()
+		code := ask.CodeOf(err)
+		final := err == nil || code >= 0 && code != protocol.ControllerNotLeader && code != protocol.ControllerMasterNotAvailable
+		if final || v.Clock.Since(began) >= v.wait || !v.pause(v.o, 1) {
+			return err
+		}
+	}
+}
