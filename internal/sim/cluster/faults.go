@@ -31,7 +31,7 @@ var injectors = map[plan.Kind]func(*fault){
 
 	plan.Elect: (*fault).elect, plan.ReplaceDisk: (*fault).replaceDisk, plan.RestoreDisk: (*fault).restoreDisk, plan.Promote: (*fault).promote,
 	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleDays, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,
-	plan.MinorityDown: (*fault).minorityDown,
+	plan.MinorityDown: (*fault).minorityDown, plan.ReplaceVoter: (*fault).replaceVoter,
 }
 
 // fault is a fault in progress.

@@ -62,10 +62,11 @@ const (
 	Idle         Kind = "idle"          // days pass without sends, and retention deletes the commit log
 	IdleRebuild  Kind = "idle-rebuild"  // Idle; then a replica gets a new disk and is master for a while
 	MinorityDown Kind = "minority-down" // one of three Brokers or controllers stays down while others crash and recover
+	ReplaceVoter Kind = "replace-voter" // a voter or controller is removed and added online, while others crash
 	LoseHost     Kind = "lose-host"     // a Broker never returns; only as the last fault
 )
 
-var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, LoseHost}
+var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, ReplaceVoter, LoseHost}
 
 // Kinds are all kinds.
 var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, SaveCrash, LagCrash, FailoverLoop, RejoinCut,
@@ -85,6 +86,8 @@ func (k Kind) appliesTo(p Plan) bool {
 		return p.Mode != history.Single && !p.Mode.FailsOver()
 	case MinorityDown:
 		return p.Mode.FailsOver() && max(p.Replicas, p.Controllers) > 2
+	case ReplaceVoter:
+		return p.Mode == history.Elected || p.Mode == history.Controller && p.Controllers > 2
 	case LoseHost:
 		return p.Mode.FailsOver() && p.Replicas > 2
 	case ClockStep:
