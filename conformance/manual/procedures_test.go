@@ -5,6 +5,7 @@ package manual
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,13 +86,14 @@ func TestUpgradeAndRollback(t *testing.T) {
 	old := sh.Start("sh bin/mqbroker -c broker.conf")
 	send(t, sh, c, "old")
 
-	steps := Read(t, page, "Upgrade a cluster").Replace("localhost:9876", c.Names.Addr)
+	steps := Read(t, page, "Upgrade a cluster").Replace("localhost:9876", c.Names.Addr, "http://127.0.0.1:5557", strings.TrimSuffix(c.MetricsURL(), "/metrics"))
 	require.Regexp(t, `^OLD=\S+\nNEW=\S+\n$`, steps.Next("sh"))
 	sh.Env = append(sh.Env, "OLD="+sh.Dir, "NEW="+next.Dir)
 	steps.Expect(sh.Run(steps.Next("sh")))
 	sh.Run(steps.Next("sh"))
 	require.NoError(t, old.Wait())
 	upgraded := sh.Start(steps.Next("sh"))
+	steps.Expect(sh.Run(steps.Next("sh")))
 	send(t, sh, c, "new")
 	steps.Expect(sh.Run(steps.Next("sh")))
 
