@@ -3,6 +3,7 @@
 package quickstart
 
 import (
+	"bufio"
 	"fmt"
 	"os"
 	"os/exec"
@@ -177,8 +178,18 @@ func TestShutdownWaitsForTheExit(t *testing.T) {
 	require.Contains(t, out, fmt.Sprintf("The mqnamesrv(%d) is still running after 0 s.\n", p.PID()))
 	require.Equal(t, 2, status)
 
-	resume := time.AfterFunc(time.Second, func() { _ = syscall.Kill(p.PID(), syscall.SIGCONT) })
-	out = u.MustRun(nil, "mqshutdown", "namesrv", "--wait")
-	require.False(t, resume.Stop(), "it has waited for the stopped process")
-	require.Contains(t, out, fmt.Sprintf("Send shutdown request to mqnamesrv(%d) OK\nThe mqnamesrv(%[1]d) has exited.\n", p.PID()))
+	waiting := exec.Command("sh", filepath.Join(clone, "bin", "mqshutdown"), "namesrv", "--wait")
+	pipe, err := waiting.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, waiting.Start())
+	last := ""
+	for lines := bufio.NewScanner(pipe); lines.Scan(); {
+		if last = lines.Text(); strings.HasPrefix(last, "Send shutdown request") {
+			require.NoError(t, syscall.Kill(p.PID(), syscall.SIGCONT))
+		}
+	}
+	require.NoError(t, waiting.Wait())
+	require.Equal(t, fmt.Sprintf("The mqnamesrv(%d) has exited.", p.PID()), last)
+	_, err = os.Readlink(fmt.Sprintf("/proc/%d/exe", p.PID()))
+	require.ErrorIs(t, err, os.ErrNotExist)
 }
