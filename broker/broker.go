@@ -120,6 +120,7 @@ type Broker struct {
 
 	replication *replication.Manager
 	gate        *switchover.Gate // nil unless the master is elected
+	syncGate    replication.SyncGate
 	cluster     *cluster.Client
 	levels      *delay.Levels
 	timer       *delay.Timer // nil if timerWheelEnable=false

@@ -3,6 +3,7 @@
 package quickstart
 
 import (
+	"bufio"
 	"fmt"
 	"os"
 	"os/exec"
@@ -163,4 +164,32 @@ func TestLogsAreRotated(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, old, 1)
 	u.Shutdown("namesrv", p)
+}
+
+func TestShutdownWaitsForTheExit(t *testing.T) {
+	u := newUser(t)
+	p := u.Start("mqnamesrv")
+	status, out := u.Run(nil, "mqshutdown", "namesrv", "--wait=soon")
+	require.Equal(t, "--wait=soon: not a number of seconds\n", out)
+	require.Equal(t, 1, status)
+
+	require.NoError(t, syscall.Kill(p.PID(), syscall.SIGSTOP))
+	status, out = u.Run(nil, "mqshutdown", "--wait=0", "namesrv")
+	require.Contains(t, out, fmt.Sprintf("The mqnamesrv(%d) is still running after 0 s.\n", p.PID()))
+	require.Equal(t, 2, status)
+
+	waiting := exec.Command("sh", filepath.Join(clone, "bin", "mqshutdown"), "namesrv", "--wait")
+	pipe, err := waiting.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, waiting.Start())
+	last := ""
+	for lines := bufio.NewScanner(pipe); lines.Scan(); {
+		if last = lines.Text(); strings.HasPrefix(last, "Send shutdown request") {
+			require.NoError(t, syscall.Kill(p.PID(), syscall.SIGCONT))
+		}
+	}
+	require.NoError(t, waiting.Wait())
+	require.Equal(t, fmt.Sprintf("The mqnamesrv(%d) has exited.", p.PID()), last)
+	_, err = os.Readlink(fmt.Sprintf("/proc/%d/exe", p.PID()))
+	require.ErrorIs(t, err, os.ErrNotExist)
 }
