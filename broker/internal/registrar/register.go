@@ -19,6 +19,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/notify"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -52,14 +53,15 @@ func (r *Registrar) keepRegistered(ctx context.Context, ns *nameServer) error {
 	}
 	period, backoff := secondRegistrationDelay, minReconnectBackoff
 	for first := true; ctx.Err() == nil; first = false {
-		timer, began := r.deps.Clock.NewTimer(period), r.deps.Clock.Now()
+		due := notify.NewSignal() // the simulator cannot repeat a select on two timer channels
+		timer, began := r.deps.Clock.AfterFunc(period, due.Notify), r.deps.Clock.Now()
 		switch r.tryRegister(ctx, ns, first); {
 		case ns.unreachable:
 			timer.Reset(backoff)
 		case !ns.registered:
 			timer.Reset(min(period, retryInterval))
 		}
-		cause := r.awaitTrigger(ctx, ns, timer.Chan())
+		cause := r.awaitTrigger(ctx, ns, due)
 		timer.Stop()
 		if !ns.unreachable && r.deps.Clock.Since(began) >= maxReconnectBackoff {
 			backoff = minReconnectBackoff

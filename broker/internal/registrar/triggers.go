@@ -34,7 +34,7 @@ const (
 )
 
 // awaitTrigger waits until the next registration is due.
-func (r *Registrar) awaitTrigger(ctx context.Context, ns *nameServer, timer <-chan time.Time) trigger {
+func (r *Registrar) awaitTrigger(ctx context.Context, ns *nameServer, due <-chan struct{}) trigger {
 	ticker := r.deps.Clock.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for checks := 1; ; checks++ {
@@ -47,7 +47,7 @@ func (r *Registrar) awaitTrigger(ctx context.Context, ns *nameServer, timer <-ch
 			return otherTrigger
 		case <-ns.closed:
 			return connectionLost
-		case <-timer:
+		case <-due:
 			return timerExpired
 		case <-ticker.Chan():
 		}
