@@ -17,8 +17,12 @@ import (
 	"rocketd/protocol"
 )
 
-// defaultVotersWait is how many seconds each step of a change may take.
-const defaultVotersWait = 60
+const (
+	// defaultVotersWait is how many seconds each step of a change may take.
+	defaultVotersWait = 60
+	// minConfiguredVoters is the shortest list with which the member of a group starts.
+	minConfiguredVoters = 3
+)
 
 func votersCommand() *command {
 	return &command{
@@ -26,7 +30,7 @@ func votersCommand() *command {
 		options: []option{
 			{short: "a", long: "controllerAddress", arg: true, required: true, text: "The address of a controller, or of a Broker with electionVoters"},
 			{short: "ad", long: "add", arg: true, text: "Add a member, as in 4@10.0.0.4:10913 or n3-10.0.0.4:9878, and wait until it votes"},
-			{short: "rm", long: "remove", arg: true, text: "Remove the member with this id. With --add: after the new member has caught up"},
+			{short: "rm", long: "remove", arg: true, text: "Remove the member with this id. With --add, a running member goes last"},
 			{short: "w", long: "wait", arg: true, text: "Seconds to wait for each step, 60 by default"},
 		},
 	}
@@ -53,21 +57,33 @@ func voters(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
+	remove := protocol.UpdateVotersHeader{Remove: o.text("rm")}
+	// A member that is down goes first. As the fourth voter, its replacement would be needed for the quorum while it catches up.
+	removed := o.has("ad") && slices.ContainsFunc(all.Members, func(m protocol.VoterState) bool { return m.ID == remove.Remove && m.Problem != "" }) &&
+		v.update(remove) == nil
 	if o.has("ad") {
-		if err := v.add(o.text("ad"), o.has("rm")); err != nil {
+		if err := v.add(o.text("ad"), o.has("rm")); err != nil && removed {
+			return fmt.Errorf("%s was down, and was removed first; %w", remove.Remove, err)
+		} else if err != nil {
 			return err
 		}
 	}
-	if o.has("rm") {
-		if err := v.update(protocol.UpdateVotersHeader{Remove: o.text("rm")}); err != nil {
+	if o.has("rm") && !removed {
+		if err := v.update(remove); err != nil {
 			return err
 		}
-		s.printf("Removed %s. Stop that server, and remove it from the configuration of the others.\n", o.text("rm"))
 	}
 	if o.has("ad") || o.has("rm") {
 		if err := v.retry(func() (err error) { all, err = v.list(); return err }); err != nil {
 			return err
 		}
+	}
+	switch {
+	case !o.has("rm"):
+	case len(all.Members) < minConfiguredVoters:
+		s.printf("Removed %s. Stop that server, but keep it in the configuration of the others until you have added a replacement.\n", remove.Remove)
+	default:
+		s.printf("Removed %s. Stop that server, and remove it from the configuration of the others.\n", remove.Remove)
 	}
 	const row = "%-8s  %-24s  %-9s  %-7s  %s\n"
 	s.printf(row, "#ID", "#Address", "#Role", "#InSync", "#Status")

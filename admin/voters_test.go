@@ -55,5 +55,11 @@ func TestVotersReplacesAController(t *testing.T) {
 		out, errs, code := run(replace...)
 		require.Zero(t, code, errs)
 		require.Regexp(t, `^Added n4-10.0.0.4:9878\. .*\nRemoved n1\. .*\n#ID +#Address +#Role +#InSync +#Status\n(n[234] +10.0.0.[234]:9878 +(leader|voter) +- +ok\n){3}$`, out)
+
+		// n5 never starts, so it stands for a member that is down.
+		_, errs, _ = runTool(t, network.Dial, "voters", "-a", "10.0.0.2:9878", "--wait", "3", "--add", "n5-10.0.0.5:9878")
+		require.Contains(t, errs, "still a non-voter")
+		_, errs, _ = runTool(t, network.Dial, "voters", "-a", "10.0.0.2:9878", "--wait", "3", "--add", "n6-10.0.0.6:9878", "--remove", "n5")
+		require.Contains(t, errs, "n5 was down, and was removed first")
 	})
 }

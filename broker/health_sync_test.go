@@ -4,10 +4,7 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -31,20 +28,6 @@ func (g *memberGroup) stallReplication(stalled bool) {
 			_ = conn.Close()
 		}
 	}
-}
-
-// dialHA is the part of dial that stallReplication controls. g.mu must be held.
-func (g *memberGroup) dialHA(ctx context.Context, network, addr string) (net.Conn, error) {
-	if !strings.HasSuffix(addr, ":10912") {
-		return g.network.Dial(ctx, network, addr)
-	} else if g.haStalled {
-		return nil, errors.New("the HA port is unreachable")
-	}
-	conn, err := g.network.Dial(ctx, network, addr)
-	if err == nil {
-		g.haConns = append(g.haConns, conn)
-	}
-	return conn, err
 }
 
 // syncGroup is a replica group with a NameServer, in any replication mode.

@@ -138,8 +138,10 @@ func (m *Member) Run(ctx context.Context) error {
 		runVoter = m.dledger.Start(g, stageVoter, port, runVoter)
 	}
 	g.Go(stageVoter, "voter", runVoter)
-	g.Go(stageBroker, "epochs", m.runEpochs)
-	g.Go(stageRelay, "relay", m.relayBeforeStop)
+	if ctx.Err() == nil { // a later stage would not see at once that ctx has ended
+		g.Go(stageBroker, "epochs", m.runEpochs)
+		g.Go(stageRelay, "relay", m.relayBeforeStop)
+	}
 	return g.Wait()
 }
 

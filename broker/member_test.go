@@ -156,16 +156,29 @@ func (g *memberGroup) run(m *liveMember, run func(ctx context.Context) error) {
 func (g *memberGroup) dial(from string) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		to, _, _ := net.SplitHostPort(addr)
+		isHA := strings.HasSuffix(addr, ":10912")
+		unreachable := func() bool { // g.mu must be held
+			return g.partitioned != "" && (g.partitioned == from || g.partitioned == to) && from != "client" || isHA && g.haStalled
+		}
 		g.mu.Lock()
-		defer g.mu.Unlock()
-		if g.partitioned != "" && (g.partitioned == from || g.partitioned == to) && from != "client" {
+		cut := unreachable()
+		g.mu.Unlock()
+		if cut {
 			return nil, errors.New("network partition")
 		}
-		conn, err := g.dialHA(ctx, network, addr)
-		if err == nil {
-			g.conns[conn] = [2]string{from, to}
+		conn, err := g.network.Dial(ctx, network, addr) // it waits while a Broker changes its role
+		if err != nil {
+			return nil, err
 		}
-		return conn, err
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if unreachable() {
+			return nil, errors.Join(errors.New("network partition"), conn.Close())
+		}
+		if g.conns[conn] = [2]string{from, to}; isHA {
+			g.haConns = append(g.haConns, conn)
+		}
+		return conn, nil
 	}
 }
 

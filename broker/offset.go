@@ -12,6 +12,7 @@ import (
 	"context"
 
 	"rocketd/broker/meta"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -100,7 +101,10 @@ func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsume
 		return b.ignoreCommit(c, req)
 	}
 	offset := b.committable(topic, req.CommitOffset)
-	fromConsumer := func() bool { return fromSlave || c.Request().IsOneway() || b.isGroupMember(c, group) }
+	fromConsumer := func() bool {
+		_, relayed := c.Request().Field(clientrelay.RelayedForField)
+		return fromSlave || relayed || c.Request().IsOneway() || b.isGroupMember(c, group)
+	}
 	if b.positions.LimitsCommits(group, topic, queueID, fromConsumer) {
 		if c.Inline() {
 			c.Note = seen

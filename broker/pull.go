@@ -331,7 +331,7 @@ var subscribeAll = protocol.SubscriptionData{SubString: protocol.SubscribeAll, E
 
 func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protocol.PullHeader, group *protocol.GroupConfig) (*protocol.SubscriptionData, error) {
 	members, ok := b.clients.Consumers.Group(h.ConsumerGroup)
-	if !ok && !b.servesBeforeHeartbeat(h, group) || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
+	if !ok && !b.servesBeforeHeartbeat(c, h, group) || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
 		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
 	}
 	if ok && !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {
@@ -358,10 +358,12 @@ func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protoco
 }
 
 // servesBeforeHeartbeat reports whether a pull from a group without members is served unfiltered, because this elected master's
-// process has just started. Java 4.x and Go consumers send a heartbeat only every 30 s, and filter by tag again anyway.
-func (b *Broker) servesBeforeHeartbeat(h *protocol.PullHeader, group *protocol.GroupConfig) bool {
+// process has just started. Java 4.x consumers send a heartbeat only every 30 s, and filter by tag again anyway. The Go client
+// states the type TAG for SQL92 subscriptions too.
+func (b *Broker) servesBeforeHeartbeat(c *remoting.Call, h *protocol.PullHeader, group *protocol.GroupConfig) bool {
 	const firstHeartbeatsMs = 35_000
-	return b.gate != nil && b.nowMs()-b.lifecycle.bootMs < firstHeartbeatsMs && filter.IsTag(h.ExpressionType) &&
+	return b.gate != nil && b.nowMs()-b.lifecycle.bootMs < firstHeartbeatsMs &&
+		c.Request().Language == protocol.LangJava && filter.IsTag(h.ExpressionType) &&
 		(group.ConsumeBroadcastEnable || h.SysFlag&protocol.PullFlagCommitOffset != 0) // a broadcasting consumer commits nothing
 }
 

@@ -343,7 +343,28 @@ func TestARestartedMasterServesPullsBeforeTheFirstHeartbeat(t *testing.T) {
 		require.Len(t, messagesIn(t, c.pull(0)), 1)
 		sql := c.call(protocol.PullMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=1 queueOffset=0 expressionType=SQL92", "")
 		require.EqualValues(t, protocol.SubscriptionNotExist, sql.Code, "only the Broker can evaluate SQL92")
+		fromGo := remotingtest.Request(protocol.PullMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=1 queueOffset=0", "")
+		fromGo.Language = protocol.LangGo
+		_, err := rpc.Check(c.conn.Call(t.Context(), fromGo))
+		require.True(t, rpc.Rejected(err, protocol.SubscriptionNotExist), "its subscription may be SQL92")
 		time.Sleep(35 * time.Second)
 		require.EqualValues(t, protocol.SubscriptionNotExist, c.pull(0).Code)
+	})
+}
+
+func TestHeldCommitsAndLocksKeepTheirOrder(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		c, master := g.staleClient(g.members[0], nil), g.members[0].current.Load()
+		c.join("consumer", "G")
+		resume := master.pauseClients(t.Context())
+		time.AfterFunc(time.Second, resume)
+		const commits = 100
+		for i := 1; i <= commits; i++ {
+			require.NoError(t, c.conn.Oneway(remotingtest.Request(protocol.UpdateConsumerOffset, fmt.Sprint("consumerGroup=G topic=T queueId=0 commitOffset=", commits-i), "")))
+		}
+		began := time.Now()
+		require.Zero(t, number(t, c.call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=0 setZeroIfNotFound=false", ""), "offset"))
+		require.Equal(t, time.Second, time.Since(began))
 	})
 }

@@ -33,7 +33,7 @@ func (s *Server) requests(intercept func(ctx context.Context, c *remoting.Call) 
 	remoting.Handle(m, protocol.RegisterBroker, other, s.registerBroker, remoting.WithMemoryEstimate(estimateRegistration), remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.UnregisterBroker, other, s.unregisterBroker, remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.QueryDataVersion, other, s.queryDataVersion, remoting.NeedsCluster(protocol.Get))
-	remoting.Handle(m, protocol.BrokerHeartbeat, other, s.heartbeat, remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.BrokerHeartbeat, route, s.heartbeat, remoting.NeedsCluster(protocol.Update))
 
 	// Replica group membership (members.go).
 	remoting.Handle(m, protocol.GetBrokerMemberGroup, other, s.memberGroup, remoting.NeedsCluster(protocol.Get))

@@ -26,10 +26,17 @@ const (
 	suggestTopic        = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 )
 
-func (s *Server) route(_ context.Context, c *remoting.Call, h *protocol.RouteHeader) (*protocol.Empty, error) {
+func (s *Server) route(ctx context.Context, c *remoting.Call, h *protocol.RouteHeader) (*protocol.Empty, error) {
 	cfg := s.config()
 	if cfg.NeedWaitForService && s.clock.Since(s.started) < time.Duration(cfg.WaitSecondsForService)*time.Second {
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready")
+	}
+	if c.Inline() && s.checkWarm() != nil && s.clock.Since(s.started) < maxHold {
+		c.Note = holdQuery{}
+		return nil, remoting.OffReader
+	}
+	if _, hold := c.Note.(holdQuery); hold {
+		s.awaitWarm(ctx)
 	}
 	if err := s.checkWarm(); err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready: %v", err)

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/run"
 )
@@ -23,6 +25,23 @@ import (
 // maxWarmUp limits the wait for a Broker that stopped while the NameServer was down. A running rocketd Broker returns
 // within a second, or within 4 s if the NameServer's host lost power.
 const maxWarmUp = 5 * time.Second
+
+// maxHold is the time after the start for which a route query waits instead of failing. A client without a route would fail
+// to start, or use that of TBW102. Clients give up after 3 s.
+const maxHold = 2 * time.Second
+
+// holdQuery is the Call.Note of a route query that waits.
+type holdQuery struct{}
+
+// awaitWarm waits for the end of the warm-up or of maxHold. It uses the real clock, so that a test's frozen one blocks no request.
+func (s *Server) awaitWarm(ctx context.Context) {
+	const pollInterval = 20 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, maxHold-s.clock.Since(s.started))
+	defer cancel()
+	for s.checkWarm() != nil && ctx.Err() == nil {
+		run.Sleep(ctx, clockwork.NewRealClock(), pollInterval)
+	}
+}
 
 // warmUp tracks the replica groups that have not registered since the start.
 type warmUp struct {

@@ -5,6 +5,8 @@ package namesrv
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -89,4 +91,26 @@ func TestBrokersThatTheShutdownDisconnectsAreExpectedBack(t *testing.T) {
 	stop()
 	require.NoError(t, <-stopped)
 	require.Equal(t, protocol.SystemError, f.restart().routeCode())
+}
+
+func TestARouteQueryWaitsForABrokerThatReturnsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, network, a := newServer(t), new(remotingtest.Network), broker{name: "a", addr: "a:1", topics: topics("orders", "payments")}
+		f.mustRegister(a)
+		require.NoError(t, f.registry.known.save(f.knownBrokersFile))
+		f = openServer(t, f.files)
+		f.listen = network.Listen
+		ctx, stop := context.WithCancel(t.Context())
+		stopped := make(chan error, 1)
+		go func() { stopped <- f.Run(ctx) }()
+		<-f.Ready()
+		client := remoting.NewClient(remoting.DefaultClientConfig(), nil, f.log, network.Dial)
+		time.AfterFunc(time.Second, func() { f.mustRegister(a) })
+		resp, err := client.Call(ctx, f.Addr(), remotingtest.Request(protocol.GetRouteInfoByTopic, "topic=orders", ""))
+		require.NoError(t, err)
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		require.NoError(t, client.Close())
+		stop()
+		require.NoError(t, <-stopped)
+	})
 }

@@ -24,6 +24,7 @@ import (
 	"rocketd/broker/election"
 	"rocketd/broker/election/vote"
 	"rocketd/conf"
+	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
 	"rocketd/namesrv"
 	"rocketd/protocol"
@@ -254,11 +255,11 @@ func (w *testbed) master() (master int) {
 	return master
 }
 
-// serves reports whether consumers can pull a topic from a Broker.
+// serves reports whether a Broker itself serves the consumers of a topic.
 func (w *testbed) serves(id int, topic string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	resp, err := w.client.Call(ctx, serverAddr(id), pullRequest(topic, 0, 0))
+	resp, err := w.client.Call(ctx, serverAddr(id), target.Unrelayed(pullRequest(topic, 0, 0)))
 	return err == nil && resp.Code == protocol.Success
 }
 

@@ -44,11 +44,11 @@ func (p peer) sendAs(code int32, topic string, queue int, body, properties []byt
 	return p.mustCall(sendRequest(code, topic, queue, body, properties))
 }
 
-// trySend sends a message and returns an error unless it is acknowledged.
+// trySend sends a message and returns an error unless this Broker acknowledges it.
 func (p peer) trySend(topic string, body []byte) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	resp, err := p.client.Call(ctx, p.addr, sendRequest(protocol.SendMessage, topic, 0, body, nil))
+	resp, err := p.client.Call(ctx, p.addr, target.Unrelayed(sendRequest(protocol.SendMessage, topic, 0, body, nil)))
 	if err == nil && resp.Code != protocol.Success {
 		err = errors.New(resp.Remark)
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 )
 
@@ -67,6 +68,12 @@ func (c *Cluster) AddElectedWith(name string, grpcPort int, more map[string]stri
 		members = append(members, member)
 	}
 	return members, nil
+}
+
+// Unrelayed marks a request as relayed already, so that it succeeds only on the master.
+func Unrelayed(req *protocol.Command) *protocol.Command {
+	req.SetField(clientrelay.RelayedForField, "")
+	return req
 }
 
 // MasterOf returns the member that is master and has at least the given number of in-sync slaves, or nil if there is

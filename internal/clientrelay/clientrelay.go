@@ -23,13 +23,19 @@ const (
 	callbackTimeout = 10 * time.Second
 )
 
-// Unsigned returns a copy of req without the client's credentials. It is never one-way: the relay awaits the response, so
-// that a client's disconnect cannot discard the request.
+// RelayedForField marks a request that a slave has relayed, and has the client's address.
+const RelayedForField = "relayedFor"
+
+// identityFields say who has sent a request. Only the relay may set them, because the Broker trusts it.
+var identityFields = []string{protocol.ExtAccessKey, protocol.ExtSignature, protocol.ExtSecurityToken, "onBehalfOf", RelayedForField}
+
+// Unsigned returns a copy of req without the identity that the client has stated. It is never one-way: the relay awaits the
+// response, so that a client's disconnect cannot discard the request.
 func Unsigned(req *protocol.Command) protocol.Command {
 	cmd := *req
 	cmd.Flag = 0
 	cmd.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f protocol.Field) bool {
-		return f.Key == protocol.ExtAccessKey || f.Key == protocol.ExtSignature || f.Key == protocol.ExtSecurityToken
+		return slices.Contains(identityFields, f.Key)
 	})
 	return cmd
 }

@@ -228,7 +228,7 @@ func (n *Node) loadMembers(f *storage) error {
 	if err != nil && f.newcomer && m.changed() && m.knows(n.own()) {
 		return nil // its Raft log may lack later changes
 	}
-	if err == nil && m.changed() && !n.started && !n.keyLists(m) {
+	if err == nil && m.changed() && !n.started && !n.keyLists(m) && len(m.Members) >= minVoters {
 		n.Log.Warn().Stringer("members", m).Msg(n.VotersKey + " differs from the stored members, which were changed online and take precedence; update the key")
 	}
 	return err

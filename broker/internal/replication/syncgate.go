@@ -133,8 +133,8 @@ func (m *Manager) checkInSync(ctx context.Context) error {
 // checkInSync queries the master, because this slave's own view may date from before its restart.
 func (s *slave) checkInSync(ctx context.Context) error {
 	addr := s.masterAddr()
-	if addr == "" || !s.connected() {
-		return unknownError{errors.New("this slave is not connected to a master")}
+	if addr == "" {
+		return unknownError{errors.New("this slave knows no master")}
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, syncCheckTimeout)
 	defer cancel()
@@ -143,6 +143,8 @@ func (s *slave) checkInSync(ctx context.Context) error {
 		return unknownError{fmt.Errorf("the master %s does not report its slaves: %w", addr, err)}
 	} else if !status.Master {
 		return unknownError{fmt.Errorf("%s is no longer the master", addr)}
+	} else if !s.connected() {
+		return errors.New("this slave does not replicate from its running master")
 	}
 	for began := s.Clock.Now(); s.maxOffset() < status.MasterCommitLogMaxOffset; run.Sleep(ctx, s.Clock, catchUpWait/50) {
 		if s.Clock.Since(began) >= catchUpWait || ctx.Err() != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/access"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/notify"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -33,8 +34,6 @@ const (
 	// were relayed would take their queues.
 	rejoinTime = 300 * time.Millisecond
 
-	// relayedForField marks a relayed request, and has the client's address.
-	relayedForField = "relayedFor"
 	// notServedField marks the rejection of a request that has had no effect, and that the sender should repeat.
 	notServedField = "notServed"
 )
@@ -99,7 +98,7 @@ type Gate struct {
 	mu        sync.Mutex
 	pauses    int       // handovers in progress
 	ready     bool      // this master has taken over
-	holdUntil time.Time // zero while this slave has a master
+	holdUntil time.Time // the end of the hold after Pause, or after the loss of the master; zero while a slave has a master
 }
 
 // New returns a Gate, which holds requests until Run has seen a master.
@@ -133,7 +132,7 @@ func (g *Gate) update(change func()) {
 
 // Pause makes a master hold new requests, and waits until the earlier ones are complete or ctx ends.
 func (g *Gate) Pause(ctx context.Context) {
-	g.update(func() { g.pauses++ })
+	g.update(func() { g.pauses, g.holdUntil = g.pauses+1, g.Clock.Now().Add(MaxHold) })
 	for idle := 0; idle < 2 && ctx.Err() == nil; { // twice, because a request that has just passed the Gate is not counted yet
 		g.WakePolls()
 		if idle++; g.InProgress() > int(g.held.Load()) {
@@ -155,7 +154,7 @@ func (g *Gate) Intercept(ctx context.Context, c *remoting.Call) error {
 	if class == local || c.Peer() == nil {
 		return nil
 	}
-	client, relayed := c.Request().Field(relayedForField)
+	client, relayed := c.Request().Field(clientrelay.RelayedForField)
 	if relayed && c.Origin() == c.RemoteAddr() && g.IsSlaveHost(c.RemoteAddr()) {
 		c.SetOrigin(client)
 	}
@@ -178,17 +177,29 @@ func (g *Gate) serves(c *remoting.Call) bool {
 	return g.serving.Load() && (c.Request().Code != protocol.GetConsumerListByGroup || g.listing.Load())
 }
 
+// keepsOrder reports whether a request blocks its connection while it is held. Clients commit offsets and unlock queues one-way,
+// and query or lock right afterwards.
+func keepsOrder(code int32) bool {
+	return code == protocol.UpdateConsumerOffset || code == protocol.QueryConsumerOffset || code == protocol.LockBatchMQ || code == protocol.UnlockBatchMQ
+}
+
 // hold waits until this master serves again, or until the next Broker can take the request.
 func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
-	if c.Inline() {
+	if !c.Inline() {
+		g.held.Add(1)
+		defer g.held.Add(-1)
+	} else if !keepsOrder(c.Request().Code) {
 		return remoting.OffReader
 	}
 	if c.Request().IsOneway() {
 		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
 	}
-	g.held.Add(1)
-	defer g.held.Add(-1)
-	timeout := g.Clock.NewTimer(MaxHold)
+	limit := MaxHold // Run ends a new master's hold sooner
+	if g.mu.Lock(); g.pauses > 0 {
+		limit = g.Clock.Until(g.holdUntil)
+	}
+	g.mu.Unlock()
+	timeout := g.Clock.NewTimer(limit)
 	defer timeout.Stop()
 	for {
 		changed := g.changed.Changed()
@@ -237,6 +248,6 @@ func ClientAddr(c *remoting.Call) (addr string, ok bool) {
 	if addr = c.Origin(); addr == c.RemoteAddr() {
 		return "", false
 	}
-	_, ok = c.Request().Field(relayedForField)
+	_, ok = c.Request().Field(clientrelay.RelayedForField)
 	return addr, ok
 }

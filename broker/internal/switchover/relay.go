@@ -59,6 +59,8 @@ func (g *Gate) master() (addr string, wait bool) {
 func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	s := g.sessions.of(c.Peer())
 	if c.Inline() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		t := turn{s.lastOneway, make(chan struct{})}
 		if c.Note = t; c.Request().IsOneway() {
 			s.lastOneway = t.done
@@ -68,13 +70,14 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	if t, ok := c.Note.(turn); ok {
 		c.Note = nil
 		defer close(t.done)
-		g.awaitTurn(t)
+		g.await(t.earlier)
 	}
 	if _, wait := g.master(); !wait {
 		return nil
 	}
 	r := requestOf(c)
 	if c.IsLongPoll() {
+		r.cmd.Body = nil // no handler reads it, and no memory limit would count it
 		run.Spawn("relayed long poll", func() { g.relayPoll(ctx, c, s, &r) })
 		return remoting.Parked // so that it reserves no memory for its response
 	}
@@ -82,6 +85,8 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
 	}
 	switch resp, err := g.deliver(ctx, s, &r, false); {
+	case err == nil && resp.Code == protocol.NoPermission && r.cmd.Code == protocol.QueryConsumerOffset:
+		return nil // a policy excludes this slave's address, and Java 4.x would take the error for a missing offset
 	case err == nil:
 		clientrelay.CopyResponse(c, resp)
 		return complete()
@@ -98,14 +103,15 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	}
 }
 
-func (g *Gate) awaitTurn(t turn) {
-	if t.earlier == nil {
+// await waits until an earlier request has been relayed.
+func (g *Gate) await(earlier chan struct{}) {
+	if earlier == nil {
 		return
 	}
 	timeout := g.Clock.NewTimer(maxOrderWait)
 	defer timeout.Stop()
 	select {
-	case <-t.earlier:
+	case <-earlier:
 	case <-timeout.Chan():
 	}
 }
@@ -149,6 +155,7 @@ func (g *Gate) deliver(ctx context.Context, s *session, r *request, poll bool) (
 		switch resp, err := g.call(ctx, master, r, poll); {
 		case err == nil && !NotServed(resp):
 			return resp, nil
+		case errors.Is(err, remoting.ErrTooManyPending): // it was not sent
 		case err != nil && !poll:
 			if ctx.Err() == nil {
 				_ = master.Close() // it may be stalled
@@ -231,12 +238,15 @@ func (g *Gate) join(ctx context.Context, s *session, upstream *remoting.Client, 
 // forMaster returns a request with the client's permissions only. That of an unauthenticated client stays unsigned.
 func (g *Gate) forMaster(r *request) *protocol.Command {
 	cmd, guard := clientrelay.Unsigned(&r.cmd), g.Guard()
-	cmd.SetField(relayedForField, r.origin)
-	if guard != nil && r.exempt { // the IP whitelist allows all requests that are relayed
-		return guard.Sign(access.AsItself(context.Background()), &cmd, r.origin)
+	cmd.SetField(clientrelay.RelayedForField, r.origin)
+	if guard != nil && r.exempt && guard.Inner == nil {
+		return &cmd // this slave is on the IP whitelist too, or it could not replicate
 	}
-	cmd.SetField(protocol.ExtForClient, "true")
-	if guard != nil && r.user != "" {
+	switch cmd.SetField(protocol.ExtForClient, "true"); {
+	case guard == nil:
+	case r.exempt: // the IP whitelist allows all requests that are relayed
+		return guard.Sign(access.AsItself(context.Background()), &cmd, r.origin)
+	case r.user != "":
 		return guard.Sign(access.As(context.Background(), r.user), &cmd, r.origin)
 	}
 	return &cmd

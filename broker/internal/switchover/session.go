@@ -44,23 +44,24 @@ func requestOf(c *remoting.Call) request {
 }
 
 func (r *request) size() (n int64) {
+	const fieldBytes = 64 // the two strings, and the syntax of the header that they keep in memory
 	for _, f := range r.cmd.Fields {
-		n += int64(len(f.Key) + len(f.Value))
+		n += int64(fieldBytes + len(f.Key) + len(f.Value))
 	}
-	return n + int64(len(r.cmd.Body))
+	return n + int64(len(r.cmd.Remark)+len(r.cmd.Body))
 }
 
 type session struct {
-	peer       remoting.Peer
-	lastOneway chan struct{} // closed when the last one-way request has been relayed; reader goroutine only
-	joining    chan struct{} // a semaphore: one goroutine at a time restores the memberships on the master
+	peer    remoting.Peer
+	joining chan struct{} // a semaphore: one goroutine at a time restores the memberships on the master
 
-	mu       sync.Mutex
-	replay   []request        // the last full heartbeat, and the later unregistrations
-	upstream *remoting.Client // nil unless requests are being relayed
-	joined   remoting.Peer    // the connection to the master that has seen replay
-	inFlight int
-	lastUsed time.Time
+	mu         sync.Mutex
+	replay     []request        // the last full heartbeat, and the later unregistrations
+	upstream   *remoting.Client // nil unless requests are being relayed
+	joined     remoting.Peer    // the connection to the master that has seen replay
+	inFlight   int
+	lastOneway chan struct{} // closed when the last one-way request has been relayed
+	lastUsed   time.Time
 }
 
 type sessions struct {
@@ -119,6 +120,7 @@ func (g *Gate) noteMembership(ctx context.Context, c *remoting.Call) error {
 		g.sessions.save(s, c)
 	}
 	s.joined = nil
+	earlier := s.lastOneway
 	idle := upstream != nil && s.inFlight == 0 && g.Clock.Since(s.lastUsed) > idleRelay
 	if idle {
 		s.upstream = nil
@@ -127,6 +129,7 @@ func (g *Gate) noteMembership(ctx context.Context, c *remoting.Call) error {
 	if idle {
 		_ = upstream.Close() // never fails
 	} else if master := g.Master(); upstream != nil && master != "" {
+		g.await(earlier)                        // the others of its group would take a leaving consumer's queues before its last commits
 		_, _ = g.join(ctx, s, upstream, master) // after a failure the next relayed request tries again
 	}
 	return nil

@@ -198,8 +198,7 @@ func firstAcknowledged(brokers []*target.Server) (master *target.Server, at time
 func probe(b *target.Server) error {
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: "probes", Topic: "Probe", DefaultTopic: message.DefaultTopic, DefaultTopicQueueNums: 1})
 	req.Body = []byte("probe")
-	req.SetField("relayedFor", "") // so that a slave does not relay it
-	return call(b, req, nil)
+	return call(b, target.Unrelayed(req), nil)
 }
 
 // call sends a request and decodes the response's body into result, unless that is nil.

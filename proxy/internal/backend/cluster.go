@@ -119,20 +119,20 @@ func (cl *Cluster) Close() error {
 
 // Handle sends a client's request to the master of a Broker name.
 func (cl *Cluster) Handle(ctx context.Context, broker string, peer remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
-	return cl.Forward(ctx, broker, req, func(ctx context.Context) (CallFunc, error) {
+	return cl.Forward(ctx, broker, req, func(ctx context.Context) (string, CallFunc, error) {
 		addr, err := cl.addrOf(ctx, broker)
 		if err != nil {
-			return nil, err
+			return "", nil, err
 		}
 		return cl.connect(ctx, broker, addr, peer, req.Code)
 	})
 }
 
 // connect opens the connection for a client's request to the Broker at addr.
-func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoting.Peer, code int32) (CallFunc, error) {
+func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoting.Peer, code int32) (string, CallFunc, error) {
 	client := cl.clientFor(peer, code == protocol.HeartBeat || code == protocol.LiteSubscriptionCtl)
 	_, err := client.Peer(ctx, addr) // the dial has a timeout
-	return func(ctx context.Context, original *protocol.Command) (*protocol.Command, error) {
+	return addr, func(ctx context.Context, original *protocol.Command) (*protocol.Command, error) {
 		req := *original
 		req.Fields = slices.Clone(req.Fields)
 		rpc.SetBrokerName(&req, broker)

@@ -88,8 +88,9 @@ func (cl *Cluster) probeFormer(m *master) <-chan struct{} {
 // CallFunc sends a request over an open connection.
 type CallFunc = func(ctx context.Context, req *protocol.Command) (*protocol.Command, error)
 
-// ConnectFunc finds the server for a request and connects to it, without sending the request.
-type ConnectFunc = func(ctx context.Context) (CallFunc, error)
+// ConnectFunc finds the server for a request and connects to it, without sending the request. addr is empty for the Broker in
+// this process.
+type ConnectFunc = func(ctx context.Context) (addr string, call CallFunc, err error)
 
 // Forward sends a request to a Broker name, and again after a failover if that cannot duplicate it. It does not modify req.
 func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Command, connect ConnectFunc) (*protocol.Command, error) {
@@ -130,6 +131,7 @@ func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Com
 // completes the others: an abandoned send would have an unknown outcome, and an abandoned pop could still take messages.
 func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command, connect ConnectFunc) (_ *protocol.Command, repeatable bool, _ error) {
 	isPull, connected := req.Code == protocol.PullMessage || req.Code == protocol.LitePullMessage, make(chan struct{})
+	var addr string // set before connected is closed
 	if m != nil {
 		defer cl.pollWhile(&cl.poller.active)()
 		attemptCtx, cancel := context.WithCancelCause(ctx)
@@ -137,6 +139,9 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 		defer context.AfterFunc(m.replaced, func() {
 			select {
 			case <-connected:
+				if addr != m.addr && !isPull { // a slave is relaying it, or it went to the successor
+					return
+				}
 				if !isPull {
 					select {
 					case <-cl.probeFormer(m):
@@ -149,7 +154,7 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 		})()
 		ctx = attemptCtx
 	}
-	call, err := connect(ctx)
+	addr, call, err := connect(ctx)
 	if close(connected); err == nil {
 		err = ctx.Err()
 	}

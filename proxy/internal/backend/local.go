@@ -82,14 +82,14 @@ func (l *Local) Handle(ctx context.Context, broker string, peer remoting.Peer, r
 			return resp, err
 		}
 	}
-	return l.remote.Forward(ctx, broker, req, func(ctx context.Context) (CallFunc, error) {
+	return l.remote.Forward(ctx, broker, req, func(ctx context.Context) (string, CallFunc, error) {
 		if !l.broker.IsMaster() {
 			// An acting master is registered under the master's id, and must not forward to itself.
 			if master, err := l.remote.addrOf(ctx, broker); err == nil && master != l.broker.ToldAddr() {
 				return l.remote.connect(ctx, broker, master, peer, req.Code)
 			}
 		}
-		return func(ctx context.Context, req *protocol.Command) (*protocol.Command, error) {
+		return "", func(ctx context.Context, req *protocol.Command) (*protocol.Command, error) {
 			resp, err := l.broker.Handle(ctx, peer, req)
 			if errors.Is(err, remoting.ErrClosed) {
 				err = rpc.NotSentError{Err: err}

@@ -47,12 +47,17 @@ func (cl *Cluster) fetchRoute(ctx context.Context, topic string) (*protocol.Topi
 	last, _ := cl.lastRoutes.GetStale(topic)
 	route, err := cl.queryRoute(ctx, topic)
 	if route != nil && len(lostBrokers(last, route)) > 0 {
-		// Query the route again, because a Broker that is back in the list of Brokers may have returned just now.
-		if err := cl.fetchBrokers(ctx); err != nil && !rpc.Rejected(err) {
-			return nil, err
-		}
 		expected := cl.known.expected()
-		if route, err = cl.queryRoute(ctx, topic); route != nil {
+		// Only the first topic that lacks a Broker queries the list of Brokers, and then its route again, because a Broker that
+		// is back in the list may have returned just now.
+		if slices.ContainsFunc(lostBrokers(last, route), func(data protocol.BrokerData) bool { return !expected[data.BrokerName] }) {
+			if err := cl.fetchBrokers(ctx); err != nil && !rpc.Rejected(err) {
+				return nil, err
+			}
+			expected = cl.known.expected()
+			route, err = cl.queryRoute(ctx, topic)
+		}
+		if route != nil {
 			for _, data := range lostBrokers(last, route) {
 				if expected[data.BrokerName] {
 					restoreBroker(route, last, data)

@@ -34,7 +34,7 @@ type Cluster interface {
 	// BrokersChanged returns a channel that is closed when the result of Brokers changes.
 	BrokersChanged() <-chan struct{}
 	// Forward sends req through connect, and again after a failover if that cannot duplicate it.
-	Forward(ctx context.Context, broker string, req *protocol.Command, connect func(context.Context) (callFunc, error)) (*protocol.Command, error)
+	Forward(ctx context.Context, broker string, req *protocol.Command, connect func(context.Context) (addr string, call callFunc, err error)) (*protocol.Command, error)
 	NewClient(callbacks *remoting.Mux) *remoting.Client
 }
 

@@ -199,12 +199,12 @@ func (se *session) keepsWatching(m *membership) bool {
 
 // rejoin connects to a Broker and replays the heartbeat if necessary. closed is nil for the Broker in this process.
 func (se *session) rejoin(m *membership, broker string) (closed <-chan struct{}, err error) {
-	_, err = se.server.cfg.Cluster.Forward(se.ctx, broker, &protocol.Command{Code: protocol.HeartBeat}, func(ctx context.Context) (callFunc, error) {
+	_, err = se.server.cfg.Cluster.Forward(se.ctx, broker, &protocol.Command{Code: protocol.HeartBeat}, func(ctx context.Context) (string, callFunc, error) {
 		l, err := se.connect(ctx, broker, false)
 		if conn, ok := l.conn.(interface{ Closed() <-chan struct{} }); ok {
 			closed = conn.Closed()
 		}
-		return func(ctx context.Context, _ *protocol.Command) (*protocol.Command, error) {
+		return l.addr, func(ctx context.Context, _ *protocol.Command) (*protocol.Command, error) {
 			return &protocol.Command{}, se.replay(ctx, m, l)
 		}, err
 	})

@@ -71,9 +71,9 @@ func (r *request) call(ctx context.Context, broker string, timeout time.Duration
 			return resp, err
 		}
 	}
-	resp, err := cfg.Cluster.Forward(ctx, broker, &r.cmd, func(ctx context.Context) (callFunc, error) {
+	resp, err := cfg.Cluster.Forward(ctx, broker, &r.cmd, func(ctx context.Context) (string, callFunc, error) {
 		l, err := r.connect(ctx, broker, slices.Contains(writeRequests, r.cmd.Code))
-		return func(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
+		return l.addr, func(ctx context.Context, cmd *protocol.Command) (*protocol.Command, error) {
 			return r.callOver(ctx, l, cmd)
 		}, err
 	})
