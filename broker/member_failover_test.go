@@ -283,7 +283,7 @@ func TestADeposedMasterMovesNoConsumerBack(t *testing.T) {
 		g := newMemberGroup(t)
 		c := g.staleClient(g.members[0], nil)
 		c.join("consumer", "G")
-		require.EqualValues(t, protocol.PullOffsetMoved, c.pull(3).Code)
+		require.Equal(t, protocol.PullOffsetMoved, c.pull(3).Code)
 		g.partition(g.members[0])
 		var second *liveMember
 		testkit.Eventually(t, func() bool {
@@ -291,6 +291,6 @@ func TestADeposedMasterMovesNoConsumerBack(t *testing.T) {
 			return second != nil && g.send(second, "<two>") == nil
 		}, "another master takes over")
 		require.NoError(t, g.send(second, "<three>"))
-		require.EqualValues(t, protocol.SystemBusy, c.pull(3).Code)
+		require.Equal(t, protocol.SystemBusy, c.pull(3).Code)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -29,6 +30,7 @@ func newActingPair(t *testing.T) *virtualPair {
 	p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
 	p.send("T", 3)
 	p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+	testkit.Eventually(t, func() bool { _, ok := p.slave.groups.Get("G"); return ok }, "the slave has the group")
 	return p
 }
 

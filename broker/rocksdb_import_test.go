@@ -258,7 +258,7 @@ func TestAFailoverRepeatsNoImportFromRocksDB(t *testing.T) {
 			g.start(m)
 		}
 		first := g.master("<two>")
-		testkit.Eventually(t, func() bool { return first.logs.contains(`"now":3`) }, "all are in sync")
+		g.awaitAllInSync()
 		g.requireSameLog(pending.PropImported)
 		first.stop()
 		second := g.master("<three>")

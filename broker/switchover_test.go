@@ -111,7 +111,7 @@ func (c *staleClient) send(topic, body string) *protocol.Command {
 func (c *staleClient) join(id, group string) {
 	resp := c.call(protocol.HeartBeat, "", `{"clientID":"`+id+`","consumerDataSet":[{"groupName":"`+group+`","consumeType":"CONSUME_PASSIVELY",`+
 		`"messageModel":"CLUSTERING","consumeFromWhere":"CONSUME_FROM_FIRST_OFFSET","subscriptionDataSet":[{"topic":"T","subString":"*","expressionType":"TAG","subVersion":1}]}]}`)
-	require.EqualValues(c.t, protocol.Success, resp.Code, resp.Remark)
+	require.Equal(c.t, protocol.Success, resp.Code, resp.Remark)
 }
 
 // pull depends on the heartbeat, because it carries no subscription.
@@ -133,7 +133,7 @@ func messagesIn(t *testing.T, resp *protocol.Command) (all []*message.Message) {
 func (g *memberGroup) traffic(m *liveMember, limit time.Duration) (finish func()) {
 	t := g.t
 	producer, puller, popper := g.staleClient(m, nil), g.staleClient(m, nil), g.staleClient(m, nil)
-	require.EqualValues(t, protocol.Success, producer.send("T", "first").Code)
+	require.Equal(t, protocol.Success, producer.send("T", "first").Code)
 	puller.join("puller", "G")
 	var mu sync.Mutex
 	sent, pulled, popped := map[string]int{"first": 1}, map[string]int{}, map[string]int{}
@@ -149,7 +149,7 @@ func (g *memberGroup) traffic(m *liveMember, limit time.Duration) (finish func()
 			for i := 0; ; i++ {
 				body, began := fmt.Sprint(thread, "-", i), time.Now()
 				resp := producer.send("T", body)
-				assert.EqualValues(t, protocol.Success, resp.Code, resp.Remark)
+				assert.Equal(t, protocol.Success, resp.Code, resp.Remark)
 				assert.Less(t, time.Since(began), limit)
 				count(sent, body)
 				select {
@@ -189,7 +189,7 @@ func (g *memberGroup) traffic(m *liveMember, limit time.Duration) (finish func()
 		close(stop)
 		senders.Wait()
 		time.Sleep(10 * time.Second) // a pop whose ack was lost would come again
-		require.EqualValues(t, protocol.Success, producer.send("T", "last").Code)
+		require.Equal(t, protocol.Success, producer.send("T", "last").Code)
 		count(sent, "last")
 		consumers.Wait()
 		require.Equal(t, sent, pulled)
@@ -245,7 +245,7 @@ func TestGroupMembershipsSurviveARoleChange(t *testing.T) {
 		direct.join("direct", "G")
 		relayed.join("relayed", "G")
 		left.join("left", "G")
-		require.EqualValues(t, protocol.Success, left.call(protocol.UnregisterClient, "clientID=left consumerGroup=G", "").Code)
+		require.Equal(t, protocol.Success, left.call(protocol.UnregisterClient, "clientID=left consumerGroup=G", "").Code)
 		elect(2)
 		members := func() string { return string(direct.call(protocol.GetConsumerListByGroup, "consumerGroup=G", "").Body) }
 		require.Len(t, messagesIn(t, direct.pull(0)), 1)
@@ -266,7 +266,7 @@ func TestASlaveWithoutAMasterHoldsRequestsOnlyBriefly(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)
 		c := g.staleClient(g.members[1], nil)
-		require.EqualValues(t, protocol.Success, c.send("T", "relayed").Code)
+		require.Equal(t, protocol.Success, c.send("T", "relayed").Code)
 		require.Error(t, g.send(g.members[1], "relayed twice"))
 		g.partition(g.members[1])
 		testkit.Eventually(t, func() bool { return g.members[1].current.Load().replication.RelayTarget() == "" }, "it has lost its master")
@@ -299,13 +299,13 @@ func TestARelayedRequestHasItsClientsPermissions(t *testing.T) {
 			root.call(protocol.AuthCreateAcl, "subject=User:ann", `{"subject":"User:ann","policies":[{"policyType":"Custom","entries":[`+
 				`{"resource":"Topic:T","actions":["Pub"],"decision":"Allow"}]}]}`),
 		} {
-			require.EqualValues(t, protocol.Success, resp.Code, resp.Remark)
+			require.Equal(t, protocol.Success, resp.Code, resp.Remark)
 		}
 		ann, anonymous := g.staleClient(g.members[1], remoting.Credentials{AccessKey: "ann", SecretKey: "secret-ann"}), g.staleClient(g.members[1], nil)
 		resp := ann.send("T", "<allowed>")
-		require.EqualValues(t, protocol.Success, resp.Code, resp.Remark)
-		require.EqualValues(t, protocol.NoPermission, ann.send("Other", "<denied>").Code)
-		require.EqualValues(t, protocol.NoPermission, anonymous.send("T", "<denied>").Code)
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		require.Equal(t, protocol.NoPermission, ann.send("Other", "<denied>").Code)
+		require.Equal(t, protocol.NoPermission, anonymous.send("T", "<denied>").Code)
 		root.join("root", "G")
 		stored := messagesIn(t, root.pull(0))
 		require.Len(t, stored, 1)
@@ -313,7 +313,7 @@ func TestARelayedRequestHasItsClientsPermissions(t *testing.T) {
 
 		// The master decides too: this slave has not seen the deletion.
 		require.NoError(t, g.members[0].current.Load().auth.Accounts.Delete("ann"))
-		require.EqualValues(t, protocol.NoPermission, ann.send("T", "<denied>").Code)
+		require.Equal(t, protocol.NoPermission, ann.send("T", "<denied>").Code)
 		require.NotContains(t, string(g.members[0].commitLog(t)), "<denied>")
 	})
 }
@@ -342,13 +342,13 @@ func TestARestartedMasterServesPullsBeforeTheFirstHeartbeat(t *testing.T) {
 		c := g.staleClient(g.members[0], nil)
 		require.Len(t, messagesIn(t, c.pull(0)), 1)
 		sql := c.call(protocol.PullMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=1 queueOffset=0 expressionType=SQL92", "")
-		require.EqualValues(t, protocol.SubscriptionNotExist, sql.Code, "only the Broker can evaluate SQL92")
+		require.Equal(t, protocol.SubscriptionNotExist, sql.Code, "only the Broker can evaluate SQL92")
 		fromGo := remotingtest.Request(protocol.PullMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=1 queueOffset=0", "")
 		fromGo.Language = protocol.LangGo
 		_, err := rpc.Check(c.conn.Call(t.Context(), fromGo))
 		require.True(t, rpc.Rejected(err, protocol.SubscriptionNotExist), "its subscription may be SQL92")
 		time.Sleep(35 * time.Second)
-		require.EqualValues(t, protocol.SubscriptionNotExist, c.pull(0).Code)
+		require.Equal(t, protocol.SubscriptionNotExist, c.pull(0).Code)
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/conformance/target"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -84,7 +85,7 @@ func (w *testbed) send(ctx context.Context, sender int, broker, body string) (ph
 	req.Body = []byte(body)
 	ctx, cancel := context.WithTimeout(ctx, w.sendTimeout)
 	defer cancel()
-	resp, err := clients[sender].Call(ctx, w.Addr(broker)+":10911", req)
+	resp, err := clients[sender].Call(ctx, w.Addr(broker)+":10911", target.Unrelayed(req))
 	if err != nil {
 		time.Sleep(10 * time.Millisecond) // avoid a busy loop while connections are refused
 		return 0, errors.Join(err, ctx.Err())

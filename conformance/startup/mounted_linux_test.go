@@ -169,7 +169,8 @@ func TestBatchIsRejectedWholeWhenTheDiskFillsUp(t *testing.T) {
 	// Space can become free after fill has returned, because btrfs and the Broker work in the background. The batch then
 	// fits, and the disk is filled again.
 	const batch = 100
-	accepted, neighbour := 0, ""
+	var neighbour string
+	accepted := 0
 	for ; ; accepted++ {
 		neighbour = fill(t, disk)
 		info, err := os.Stat(neighbour)

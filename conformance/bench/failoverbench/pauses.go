@@ -17,6 +17,7 @@ import (
 	"rocketd/conformance/bench/rounds"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 )
 
 const (
@@ -35,12 +36,14 @@ var events = []struct {
 	{"`kill -9` and restart", func(g *group) error { return errors.Join(g.master.Kill(), g.master.Start()) }},
 	{"Master frozen for 35 s", (*group).freezeMaster},
 	{"NameServer restart", func(g *group) error { return errors.Join(g.cluster.Names.Stop(), g.cluster.Names.Start()) }},
+	{"`electMaster` with 100,000 new light queues", func(g *group) error { return errors.Join(g.createLightQueues(), g.electMaster()) }},
 }
 
 // measurePauses returns a table with a row for each event and a column for each client.
 func measurePauses(m mode, kind target.Kind) (table string, err error) {
 	g := &group{mode: m, kind: kind, size: 3, keys: map[string]string{
 		"inSyncReplicas": "2", "minInSyncReplicas": "2", "shutdownRelayMillis": "35000", "registerNameServerPeriod": "30000",
+		"controllerHeartBeatTimeoutMills": "4000", "enableLmq": "true", "enableMultiDispatch": "true", "maxLmqConsumeQueueNum": "200000",
 	}}
 	var clients []*client
 	defer func() {
@@ -68,7 +71,7 @@ func measurePauses(m mode, kind target.Kind) (table string, err error) {
 		return "", errors.New("not all clients send and receive")
 	}
 	for _, e := range events {
-		if !strings.Contains(e.name, *only) {
+		if !strings.Contains(e.name, *only) || kind == target.Java && strings.Contains(e.name, "light") { // Java needs a file for each
 			continue
 		}
 		for _, c := range clients {
@@ -154,6 +157,25 @@ func (g *group) electMaster() error {
 	}), nil)
 	time.Sleep(5 * time.Second) // a controller responds before the roles change
 	return err
+}
+
+// createLightQueues creates the queues that lite topics consist of, several with each message.
+func (g *group) createLightQueues() error {
+	const messages, perMessage = 1000, 100
+	for i := range messages {
+		names := make([]string, perMessage)
+		for j := range names {
+			names[j] = fmt.Sprint(message.LMQPrefix, i, "-", j)
+		}
+		req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{
+			ProducerGroup: "probes", Topic: "Probe", Properties: message.SetProperty("", "INNER_MULTI_DISPATCH", strings.Join(names, ",")),
+		})
+		req.Body = []byte("light")
+		if err := call(g.master, req, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // restartAll restarts the slaves and then the master, each when the group is in sync again.
