@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
+	"rocketd/internal/testkit"
 	"rocketd/protocol"
 )
 
@@ -41,7 +42,9 @@ func TestTooFewSlaves(t *testing.T) {
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = p.slave.Stop() })
 			p.awaitReplicated()
-			require.Equal(t, outcome{}, p.sendOutcome("on both", ""))
+			last := rejected // Java counts a slave only after its next query of the NameServer
+			testkit.Eventually(t, func() bool { last = p.sendOutcome("on both", ""); return last != rejected }, "the master counts its slave")
+			require.Equal(t, outcome{}, last)
 		})
 	}
 }
