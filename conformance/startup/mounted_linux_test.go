@@ -186,8 +186,8 @@ func TestBatchIsRejectedWholeWhenTheDiskFillsUp(t *testing.T) {
 	require.NoError(t, os.Remove(neighbour))
 	testkit.Eventually(t, func() bool {
 		unix.Sync()
-		var room unix.Statfs_t
-		return unix.Statfs(disk, &room) == nil && room.Bavail > room.Blocks/4
+		// btrfs can report free space that it does not allocate yet.
+		return os.WriteFile(filepath.Join(disk, "probe"), make([]byte, 32<<20), 0o644) == nil
 	}, "the disk has free space again")
 	require.EqualValues(t, protocol.Success, send(1, 4000)) // same size as the messages of the rejected batch
 	require.NoError(t, c.Broker.Kill())
