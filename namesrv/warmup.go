@@ -36,10 +36,11 @@ type holdQuery struct{}
 // awaitWarm waits for the end of the warm-up or of maxHold. It uses the real clock, so that a test's frozen one blocks no request.
 func (s *Server) awaitWarm(ctx context.Context) {
 	const pollInterval = 20 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, maxHold-s.clock.Since(s.started))
+	wall := clockwork.NewRealClock()
+	ctx, cancel := clockwork.WithTimeout(ctx, wall, maxHold-s.clock.Since(s.started))
 	defer cancel()
 	for s.checkWarm() != nil && ctx.Err() == nil {
-		run.Sleep(ctx, clockwork.NewRealClock(), pollInterval)
+		run.Sleep(ctx, wall, pollInterval)
 	}
 }
 
