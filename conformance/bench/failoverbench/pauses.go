@@ -135,12 +135,29 @@ func (g *group) startClients() (all []*client, err error) {
 
 // findMaster waits until a master has all replicas in sync.
 func (g *group) findMaster() (err error) {
+	restartAt := time.Now().Add(observeFor)
 	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+		if g.kind == target.Java && time.Now().After(restartAt) { // its former master does not always rejoin by itself
+			restartAt = time.Now().Add(2 * observeFor)
+			if err := g.restartLagging(); err != nil {
+				return err
+			}
+		}
 		if g.master, _, err = firstAcknowledged(g.members); err != nil {
 			return err
 		}
 		if err = g.checkSyncStateSet(); err == nil {
 			return nil
+		}
+	}
+	return err
+}
+
+func (g *group) restartLagging() error {
+	state, _, err := g.syncState()
+	for _, m := range g.members {
+		if err == nil && !slices.ContainsFunc(state.InSyncReplicas, func(r protocol.ReplicaIdentity) bool { return r.BrokerAddr == m.Addr }) {
+			err = errors.Join(m.Stop(), m.Start())
 		}
 	}
 	return err
