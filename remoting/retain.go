@@ -20,6 +20,7 @@ type Retainer interface {
 	// Retains reports whether another Server will follow. A Server calls it when it has stopped accepting.
 	Retains() bool
 	// Retain takes a drained connection. The Retainer must close it, or return it from Accept to the next Server.
+	// nc has a method Replay, which returns the result of Hooks.OnRetain.
 	Retain(nc net.Conn)
 }
 
@@ -36,6 +37,8 @@ type retainedConn struct {
 	slot   *ConnSlot
 	opaque int32
 }
+
+func (r *retainedConn) Replay() []protocol.Command { return r.replay }
 
 func (r *retainedConn) Close() error {
 	r.slot.Release()

@@ -16,12 +16,19 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/run"
+	"rocketd/protocol"
 )
 
-// maxRestart is how long a port stays open without a Broker. It is below the 3 s after which a producer gives up, so that
-// the producer can still try another replica group.
-const maxRestart = 2 * time.Second
+const (
+	// maxRestart is how long a port stays open without a Broker. It is below the 3 s after which a producer gives up, so that
+	// the producer can still try another replica group.
+	maxRestart = 2 * time.Second
+	// maxConsumerWait is how long the connections of consumers stay open without a Broker. Java 4.x and Go consumers do not
+	// notice a closed connection until their pulls time out, which takes 30 s.
+	maxConsumerWait = 10 * time.Second
+)
 
 // Ports are the open listeners of a replica. They outlive the Brokers of all epochs.
 type Ports struct {
@@ -39,15 +46,18 @@ type lateClose struct {
 	close func()
 }
 
+// port is guarded by Ports.mu.
 type port struct {
-	net.Listener
 	addr     string
+	socket   *socket // nil after maxRestart
+	retained []net.Conn
+	expiry   clockwork.Timer // closes the socket, and later the port; nil while a Broker listens
+}
+
+type socket struct {
+	net.Listener
 	accepted chan acceptResult
 	closed   chan struct{}
-
-	// Guarded by Ports.mu.
-	retained []net.Conn
-	expiry   clockwork.Timer // closes the port; nil while a Broker listens
 }
 
 type acceptResult struct {
@@ -64,22 +74,26 @@ func NewPorts(listen func(network, addr string) (net.Listener, error), clock clo
 func (ps *Ports) Listen(addr string, restarts func() bool) (net.Listener, error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	l := &listener{ports: ps, restarts: restarts, stopped: make(chan struct{})}
-	for _, p := range ps.open {
-		if p.addr == addr && p.expiry != nil {
-			p.expiry.Stop()
-			l.port, p.expiry = p, nil
-			return l, nil
+	p := &port{addr: addr}
+	i := slices.IndexFunc(ps.open, func(p *port) bool { return p.addr == addr && p.expiry != nil })
+	if i >= 0 {
+		p = ps.open[i]
+	}
+	if p.socket == nil {
+		bound, err := ps.listen("tcp", addr)
+		if err != nil {
+			return nil, err
 		}
+		p.socket = &socket{Listener: bound, accepted: make(chan acceptResult), closed: make(chan struct{})}
+		run.Spawn("accept", p.socket.accept)
 	}
-	bound, err := ps.listen("tcp", addr)
-	if err != nil {
-		return nil, err
+	if i >= 0 {
+		p.expiry.Stop()
+		p.expiry = nil
+	} else {
+		ps.open = append(ps.open, p)
 	}
-	l.port = &port{Listener: bound, addr: addr, accepted: make(chan acceptResult), closed: make(chan struct{})}
-	ps.open = append(ps.open, l.port)
-	run.Spawn("accept", l.port.accept)
-	return l, nil
+	return &listener{ports: ps, port: p, socket: p.socket, restarts: restarts, stopped: make(chan struct{})}, nil
 }
 
 // CloseLater closes a stopped Broker's client when the next Broker has had time to start and to find its master.
@@ -112,30 +126,59 @@ func (ps *Ports) Close() {
 }
 
 func (ps *Ports) closeLocked(p *port) {
-	for i := range ps.open {
-		if ps.open[i] != p {
-			continue
-		}
-		ps.open = append(ps.open[:i], ps.open[i+1:]...)
-		if p.expiry != nil {
-			p.expiry.Stop()
-		}
-		close(p.closed)
-		_ = p.Close() // nothing is lost if this fails
-		for _, nc := range p.retained {
-			_ = nc.Close()
-		}
-		p.retained = nil
-		return
+	ps.open = slices.DeleteFunc(ps.open, func(other *port) bool { return other == p })
+	if p.expiry != nil {
+		p.expiry.Stop()
+		p.expiry = nil
 	}
+	p.closeSocket()
+	for _, nc := range p.retained {
+		_ = nc.Close() // all responses have been written
+	}
+	p.retained = nil
 }
 
-func (p *port) accept() {
+// closeSocket leaves only the connections of consumers open.
+func (p *port) closeSocket() {
+	if p.socket == nil {
+		return
+	}
+	close(p.socket.closed)
+	_ = p.socket.Close() // nothing is lost if this fails
+	p.socket = nil
+	p.retained = slices.DeleteFunc(p.retained, closeUnlessConsumer)
+}
+
+func closeUnlessConsumer(nc net.Conn) (closed bool) {
+	if r, ok := nc.(interface{ Replay() []protocol.Command }); ok && len(r.Replay()) > 0 {
+		var heartbeat protocol.Heartbeat
+		if fastjson.Unmarshal(r.Replay()[0].Body, &heartbeat) == nil && len(heartbeat.ConsumerDataSet) > 0 {
+			return false
+		}
+	}
+	_ = nc.Close() // all responses have been written
+	return true
+}
+
+// expireLocked calls f with ps.mu held, unless a Broker listens on p within d.
+func (ps *Ports) expireLocked(p *port, d time.Duration, f func()) {
+	var expiry clockwork.Timer
+	expiry = ps.clock.AfterFunc(d, func() {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		if p.expiry == expiry {
+			f()
+		}
+	})
+	p.expiry = expiry
+}
+
+func (s *socket) accept() {
 	for {
-		nc, err := p.Accept()
+		nc, err := s.Accept()
 		select {
-		case p.accepted <- acceptResult{nc, err}:
-		case <-p.closed:
+		case s.accepted <- acceptResult{nc, err}:
+		case <-s.closed:
 			if err == nil {
 				_ = nc.Close() // nothing has been read
 			}
@@ -151,13 +194,14 @@ func (p *port) accept() {
 type listener struct {
 	ports    *Ports
 	port     *port
+	socket   *socket
 	restarts func() bool
 	stopped  chan struct{}
 	once     sync.Once
 	retains  bool // set by Close
 }
 
-func (l *listener) Addr() net.Addr { return l.port.Addr() }
+func (l *listener) Addr() net.Addr { return l.socket.Addr() }
 
 // Accept returns the connections of the previous Broker first.
 func (l *listener) Accept() (nc net.Conn, err error) {
@@ -171,10 +215,10 @@ func (l *listener) Accept() (nc net.Conn, err error) {
 		return nc, nil
 	}
 	select {
-	case r := <-p.accepted:
+	case r := <-l.socket.accepted:
 		return r.nc, r.err
 	case <-l.stopped:
-	case <-p.closed:
+	case <-l.socket.closed:
 	}
 	return nil, net.ErrClosed
 }
@@ -190,16 +234,11 @@ func (l *listener) Close() error {
 			ps.closeLocked(p)
 			return
 		}
-		var expiry clockwork.Timer
-		expiry = ps.clock.AfterFunc(maxRestart, func() {
-			ps.mu.Lock()
-			defer ps.mu.Unlock()
-			if p.expiry == expiry {
-				ps.log.Warn().Str("address", p.addr).Dur("limit", maxRestart).Msg("the change of this Broker's role is slow; closing the port and its connections until it is complete")
-				ps.closeLocked(p)
-			}
+		ps.expireLocked(p, maxRestart, func() {
+			ps.log.Warn().Str("address", p.addr).Dur("limit", maxRestart).Msg("the change of this Broker's role is slow; closing the port and the connections of producers until it is complete")
+			p.closeSocket()
+			ps.expireLocked(p, maxConsumerWait-maxRestart, func() { ps.closeLocked(p) })
 		})
-		p.expiry = expiry
 	})
 	return nil
 }
@@ -209,10 +248,10 @@ func (l *listener) Retains() bool { return l.retains }
 func (l *listener) Retain(nc net.Conn) {
 	l.ports.mu.Lock()
 	defer l.ports.mu.Unlock()
-	select {
-	case <-l.port.closed:
+	switch p := l.port; {
+	case !slices.Contains(l.ports.open, p):
 		_ = nc.Close() // all responses have been written
-	default:
-		l.port.retained = append(l.port.retained, nc)
+	case p.socket != nil || !closeUnlessConsumer(nc):
+		p.retained = append(p.retained, nc)
 	}
 }

@@ -32,6 +32,7 @@ type portFixture struct {
 	network remotingtest.Network
 	ports   *Ports
 	config  remoting.ServerConfig
+	replay  []protocol.Command // of every connection
 }
 
 func newPortFixture(t *testing.T) *portFixture {
@@ -63,7 +64,8 @@ func (f *portFixture) serve(name string) (stop func(restarts bool)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() {
-		ended <- remoting.NewServer(f.config, mux, zerolog.Nop(), remoting.Hooks{OnDrain: func() { close(draining) }}).Serve(ctx, l)
+		hooks := remoting.Hooks{OnDrain: func() { close(draining) }, OnRetain: func(remoting.Peer) []protocol.Command { return f.replay }}
+		ended <- remoting.NewServer(f.config, mux, zerolog.Nop(), hooks).Serve(ctx, l)
 	}()
 	return func(restarts bool) {
 		follows = restarts
@@ -128,6 +130,7 @@ func TestEachRequestIsServedOnceAcrossARestart(t *testing.T) {
 func TestASlowRestartClosesThePort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newPortFixture(t)
+		f.replay = []protocol.Command{{Code: protocol.HeartBeat, Body: []byte(`{"producerDataSet":[{"groupName":"g"}],"consumerDataSet":[]}`)}}
 		stop := f.serve("first")
 		nc := f.dial()
 		f.write(nc, f.frame(deferred, "dropped"))
@@ -143,5 +146,26 @@ func TestASlowRestartClosesThePort(t *testing.T) {
 		f.write(nc, f.frame(echo, "again"))
 		require.Equal(t, "second again", f.read(nc), "the closed connection has released its slot")
 		require.NoError(t, nc.Close())
+	})
+}
+
+func TestAConsumerStaysConnectedDuringASlowRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newPortFixture(t)
+		f.replay = []protocol.Command{{Code: protocol.HeartBeat, Body: []byte(`{"consumerDataSet":[{"groupName":"g"}]}`)}}
+		stop := f.serve("first")
+		nc := f.dial()
+		f.write(nc, f.frame(deferred, "pull"))
+		stop(true)
+		time.Sleep(maxConsumerWait - time.Second)
+		_, err := f.network.Dial(t.Context(), "tcp", testAddr)
+		require.ErrorContains(t, err, "refused")
+		stop = f.serve("second")
+		require.Equal(t, "second pull", f.read(nc))
+
+		stop(true)
+		began := time.Now()
+		require.Empty(t, f.read(nc))
+		require.Equal(t, maxConsumerWait, time.Since(began))
 	})
 }

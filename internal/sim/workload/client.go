@@ -78,7 +78,11 @@ func (c *client) followRoute() {
 	for c.refreshRoute(); slices.ContainsFunc(c.env.Brokers, missing) && c.sleep(errorBackoff); {
 		c.refreshRoute()
 	}
-	go c.repeat(pick[time.Duration](c.random, 1, 1, 2, 3, 10)*time.Second, c.refreshRoute)
+	intervals := []time.Duration{1, 1, 2, 3, 10}
+	if c.env.History.Mode.FailsOver() {
+		intervals[1] = 30 // the default of the official clients, which a former master must bridge by relaying
+	}
+	go c.repeat(pick(c.random, intervals...)*time.Second, c.refreshRoute)
 }
 
 // refreshRoute queries the first NameServer that responds. A replica group that is not in the route keeps its addresses.
