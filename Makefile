@@ -205,6 +205,12 @@ bench-ha:
 	go -C conformance build -o ../build/ ./bench/habench
 	build/habench -bin build $(HABENCH)
 
+# Installs the Helm chart on a one-node cluster in private namespaces, and upgrades and scales it under traffic. Needs root.
+.PHONY: kubernetes
+kubernetes:
+	go -C conformance build -o ../build/ ./bench/failoverbench
+	build/failoverbench -part kubernetes $(FAILOVERBENCH)
+
 # Compares failover time, replicated sends and the pauses that official clients see with Apache RocketMQ, and updates
 # docs/reference/component-benchmarks.md.
 .PHONY: bench-failover

@@ -88,10 +88,19 @@ func DefaultConfig() Config {
 	return Config{Start: startLatest, Refused: rejectedWait, MemoryBytes: 256 << 20}
 }
 
-// Load reads and validates a route's configuration file. It also fills the configuration structs in more.
+// Load reads and validates a route's configuration file. It also fills the configuration structs in more. If the last
+// element of more is a func(*Config) error, it can override the file before the validation.
 func Load(path string, more ...any) (Config, error) {
-	cfg := DefaultConfig()
+	cfg, override := DefaultConfig(), func(*Config) error { return nil }
+	if n := len(more); n > 0 {
+		if f, ok := more[n-1].(func(*Config) error); ok {
+			override, more = f, more[:n-1:n-1]
+		}
+	}
 	if err := loadStrict(path, append(more, &cfg)...); err != nil {
+		return cfg, err
+	}
+	if err := override(&cfg); err != nil {
 		return cfg, err
 	}
 	if err := cfg.Validate(); err != nil {

@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -25,7 +26,8 @@ func adminCommand() *cobra.Command {
 		Run: func(_ *cobra.Command, args []string) {
 			tlsConfig := certs.DefaultTLSConfig()
 			warn := func(text string) { fmt.Fprintln(os.Stderr, "warning: "+text) }
-			if err := readJavaOptions().applyTLS(&tlsConfig, warn); err != nil {
+			_, err := applyEnvironment(&tlsConfig)
+			if err := errors.Join(err, readJavaOptions().applyTLS(&tlsConfig, warn)); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1)
 			}

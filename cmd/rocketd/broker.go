@@ -37,7 +37,12 @@ func brokerCommand() *cobra.Command {
 // function returns that server's configuration and points the Broker's configuration at it.
 func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config) (namesrv.Config, error)) (err error) {
 	warnIgnoredArgs(args)
-	p := startProcess("broker", brokerGCPercent)
+	var p *process
+	if !o.ephemeral {
+		p = startProcess("broker", brokerGCPercent)
+	} else if p, err = startFixture(); err != nil {
+		return err
+	}
 	p.hasBroker = true
 	defer p.end(&err)
 	if o.hasProxy() {
@@ -45,6 +50,16 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 	}
 	cfg, printed, err := o.brokerConfig(p, args, embedNameServer == nil)
 	if err != nil || printed {
+		return err
+	}
+	savedIn := o.file
+	if o.ephemeral {
+		savedIn, err = "", p.isolate(&cfg, o)
+	}
+	if err == nil && cfg.ListenPort == 0 {
+		err = p.ports.chooseBrokerPorts(&cfg)
+	}
+	if err != nil {
 		return err
 	}
 	var namesrvConfig namesrv.Config
@@ -55,8 +70,11 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		if namesrvConfig, err = embedNameServer(&cfg); err != nil {
 			return err
 		}
+		if o.ephemeral {
+			namesrvConfig.KVConfigPath = filepath.Join(p.home, "namesrv", "kvConfig.json")
+		}
 	}
-	parts, err := p.assembleBroker(cfg, o.file)
+	parts, err := p.assembleBroker(cfg, savedIn)
 	if err != nil {
 		return err
 	}
@@ -80,6 +98,9 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		p.startRoutes(g, parts.routes, b.Ready())
 		g.Go(stageFrontend, "console", parts.runConsole)
 		g.Go(stageWeb, "web", parts.web.Run)
+		if o.ephemeral {
+			g.Go(stageFrontend, "ready line", func(ctx context.Context) error { return p.fixture.report(ctx, b) })
+		}
 		return g.Wait()
 	})
 }
@@ -126,6 +147,8 @@ Further options:
     --enable-proxy             Also serve RocketMQ 5 gRPC clients, on port 8081. standalone does so by default;
                                --enable-proxy=false turns it off
  -pc,--proxyConfigPath <arg>   Proxy config file (rmq-proxy.json) for --enable-proxy
+    --ephemeral                standalone only: run as a test fixture, with free ports on loopback and a temporary store.
+                               Prints the addresses as one line of JSON, and exits when standard input closes
 
 Before replacing an Apache RocketMQ Broker, run: rocketd migrate check -c broker.conf
 `
@@ -147,23 +170,31 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 		}
 	}
 	cfg = broker.DefaultConfig()
-	cfg.NamesrvAddr, cfg.RocketmqHome = os.Getenv("NAMESRV_ADDR"), os.Getenv("ROCKETMQ_HOME")
-	cfg.BrokerAddr = os.Getenv("BROKER_ADDR")
 	cfg.StorePathRootDir = filepath.Join(p.home, "store")
+	o.sources.mark("", &cfg)
+	for variable, value := range map[string]*string{"NAMESRV_ADDR": &cfg.NamesrvAddr, "ROCKETMQ_HOME": &cfg.RocketmqHome, "BROKER_ADDR": &cfg.BrokerAddr} {
+		*value = os.Getenv(variable)
+		o.sources.mark(variable, &cfg)
+	}
 	p.java.applyDefaults(&cfg)
 	defaults := cfg
 	err = errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p), p.java.applyOverrides(&cfg), p.applyTLS(&cfg.TLSConfig))
 	if err != nil && p.dryRun == nil { // a dry run continues, to find the other problems
 		return cfg, false, err
 	}
+	o.sources.mark(javaSource, &cfg)
 	if o.fileFound {
 		protectExistingStore(&cfg, &defaults, o.file, p.warn)
+		_, _ = applyEnvironment(&cfg) // it takes precedence over the sample file; load has reported its errors
+		o.sources.mark("the existing store", &cfg)
 	}
 	if o.namesrvAddr != "" {
 		cfg.NamesrvAddr = o.namesrvAddr
+		o.sources.mark("the option -n", &cfg)
 	}
 	if cfg.NamesrvAddr == "" && o.proxyConfig != nil {
 		cfg.NamesrvAddr = o.proxyConfig.NamesrvAddr
+		o.sources.mark("rmq-proxy.json", &cfg)
 	}
 	if cfg.TimerStopEnqueue && convert.StopsOnlyFileTimer(propertiesOf(o.file)) {
 		cfg.TimerStopEnqueue = false
@@ -241,7 +272,7 @@ func (p *process) startBroker(g *run.Group, b brokerServer) {
 			}
 			p.announcePorts()
 			p.booted(line)
-			if advice := addressAdvice(c, thisHost().IP, inContainer()); advice != "" {
+			if advice := addressAdvice(c, thisHost().IP, inContainer()); advice != "" && p.fixture == nil {
 				p.announce(advice)
 			}
 		}

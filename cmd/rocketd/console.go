@@ -82,6 +82,9 @@ func consoleConfig(file string) (cfg broker.Config, err error) {
 	if cfg.StorePathRootDir = filepath.Join(home, "store"); file != "" {
 		_, err = conf.Load(file, &cfg)
 	}
+	if err == nil {
+		_, err = applyEnvironment(&cfg)
+	}
 	switch {
 	case err != nil:
 	case !hasConsole(&cfg):

@@ -27,9 +27,11 @@ func controllerCommand() *cobra.Command {
 		p := startProcess("controller", 100)
 		defer p.end(&err)
 		cfg := controller.DefaultConfig()
+		o.sources.mark("", &cfg)
 		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p), p.applyTLS(&cfg.TLSConfig)); err != nil {
 			return err
 		}
+		o.sources.mark(javaSource, &cfg)
 		if err := p.checkMisplacedSecurity(&cfg, args); err != nil {
 			return err
 		}

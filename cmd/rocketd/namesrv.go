@@ -28,9 +28,11 @@ func namesrvCommand() *cobra.Command {
 		p := startProcess("namesrv", 100)
 		defer p.end(&err)
 		cfg, embedded := namesrv.DefaultConfig(), controller.DefaultConfig()
+		o.sources.mark("", &cfg, &embedded)
 		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p, &embedded), p.applyTLS(&cfg.TLSConfig)); err != nil {
 			return err
 		}
+		o.sources.mark(javaSource, &cfg)
 		if err := p.checkMisplacedSecurity(&cfg, args); err != nil {
 			return err
 		}

@@ -30,6 +30,8 @@ type options struct {
 	proxy          string // --enable-proxy: "", "true" or proxyIfPortFree
 	proxyFile      string
 	proxyMode      string
+	ephemeral      bool
+	sources        sources
 	proxyConfig    *proxyConfig // the contents of rmq-proxy.json; nil until loaded
 }
 
@@ -91,12 +93,23 @@ func optionError(err error) error {
 	return err
 }
 
-// load reads the configuration file, if there is one, into cfg and more. It reports unknown, ignored and adjusted keys.
+// load reads the configuration file, and then the environment, into cfg and more.
 func (o *options) load(cfg any, p *process, more ...any) error {
+	targets := append([]any{cfg}, more...)
+	o.sources.mark(javaSource, targets...)
+	fileErr := o.loadFile(p, targets)
+	o.sources.mark(o.file, targets...)
+	variables, err := applyEnvironment(targets...)
+	o.sources.markVariables(variables, targets...)
+	return errors.Join(fileErr, err, checkEnvironment(p.warn, targets...))
+}
+
+// loadFile reports unknown, ignored and adjusted keys.
+func (o *options) loadFile(p *process, targets []any) error {
 	if o.file == "" {
 		return nil
 	}
-	report, err := conf.Load(o.file, append([]any{cfg}, more...)...)
+	report, err := conf.Load(o.file, targets...)
 	if err != nil && p.dryRun == nil {
 		return err
 	}
@@ -126,7 +139,7 @@ func warnAboutConfig(file string, report conf.Report, warn func(string)) {
 func (o *options) print(cfg any) bool {
 	switch {
 	case o.printAll:
-		fmt.Print(settings.Format(cfg))
+		fmt.Print(o.sources.format(cfg))
 	case o.printImportant:
 		for _, key := range importantKeys {
 			if value, ok := settings.Get(cfg, key); ok {

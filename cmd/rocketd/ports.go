@@ -6,6 +6,8 @@ package main
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -15,6 +17,7 @@ import (
 
 	"rocketd/broker"
 	"rocketd/certs"
+	"rocketd/remoting"
 	"rocketd/web"
 )
 
@@ -30,7 +33,56 @@ type listenFunc = func(network, addr string) (net.Listener, error)
 // openPorts records the ports that the process has opened.
 type openPorts struct {
 	mu       sync.Mutex
-	purposes map[string]string // what each port is for, keyed by listen address
+	purposes map[string]string    // what each port is for, keyed by listen address
+	reserved map[int]net.Listener // free ports that were chosen before their servers listen
+}
+
+// reserve opens a port, or a free one for 0, and keeps it for the server that listens on it.
+func (o *openPorts) reserve(host string, port int32) (int32, error) {
+	l, err := net.Listen("tcp", net.JoinHostPort(remoting.BareHost(host), strconv.Itoa(int(port))))
+	if err != nil {
+		return 0, err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.reserved == nil {
+		o.reserved = map[int]net.Listener{}
+	}
+	chosen := portOf(l.Addr().String())
+	o.reserved[chosen] = l
+	return int32(chosen), nil
+}
+
+func (o *openPorts) listen(network, addr string) (net.Listener, error) {
+	o.mu.Lock()
+	l := o.reserved[portOf(addr)]
+	delete(o.reserved, portOf(addr))
+	o.mu.Unlock()
+	if l != nil {
+		return l, nil
+	}
+	return net.Listen(network, addr)
+}
+
+// chooseBrokerPorts replaces listenPort=0 by a free port whose VIP channel is free too, so that the Broker can advertise it.
+func (o *openPorts) chooseBrokerPorts(cfg *broker.Config) (err error) {
+	const maxAttempts = 100
+	if cfg.HAListenPort == 0 {
+		if cfg.HAListenPort, err = o.reserve(cfg.BindAddress, 0); err != nil {
+			return fmt.Errorf("haListenPort: %w", err)
+		}
+	}
+	for range maxAttempts {
+		if cfg.ListenPort, err = o.reserve(cfg.BindAddress, 0); err != nil {
+			break
+		}
+		if _, err = o.reserve(cfg.BindAddress, cfg.ListenPort-2); err == nil {
+			return nil
+		}
+		unused, _ := o.listen("tcp", ":"+strconv.Itoa(int(cfg.ListenPort))) // it is reserved, so this cannot fail
+		err = errors.Join(err, unused.Close())
+	}
+	return fmt.Errorf("listenPort=0: no free port: %w", err)
 }
 
 // listenFor returns a net.Listen that also records each port with a description, to be printed at startup.
@@ -39,7 +91,7 @@ func (p *process) listenFor(purpose string) listenFunc {
 		return p.dryRun.listen
 	}
 	return func(network, addr string) (net.Listener, error) {
-		l, err := net.Listen(network, addr)
+		l, err := p.ports.listen(network, addr)
 		if err != nil {
 			return nil, err
 		}

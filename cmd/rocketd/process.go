@@ -6,7 +6,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -32,7 +34,9 @@ const (
 
 // process is the running server process. In standalone mode it has both a NameServer and a Broker.
 type process struct {
-	home        string // the user's home directory: parent of the logs and of the default store
+	home        string    // the user's home directory: parent of the logs and of the default store
+	out         io.Writer // for the boot lines
+	fixture     *fixture  // nil without --ephemeral
 	files       *logs.Files
 	log         zerolog.Logger
 	terminalLog zerolog.Logger // logs only to the file, for lines that the caller prints itself
@@ -44,20 +48,24 @@ type process struct {
 	dryRun      *dryRun // the sandbox of `migrate check`; nil in a real server
 }
 
-// startProcess opens the log files and sets GOGC to gcPercent, unless the environment sets it. A high value speeds up a
-// busy server; an idle server releases the memory (memory.go).
 func startProcess(mainLog string, gcPercent int) *process {
+	p := newProcess()
+	p.start(mainLog, gcPercent)
+	return p
+}
+
+// start opens the log files and sets GOGC to gcPercent, unless the environment sets it. A high value speeds up a
+// busy server; an idle server releases the memory (memory.go).
+func (p *process) start(mainLog string, gcPercent int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	p := newProcess()
 	p.files = logs.Open(filepath.Join(p.home, "logs", "rocketmqlogs"), mainLog)
 	if os.Getenv("ROCKETD_LOG_STDOUT") == "true" {
-		p.files.CopyTo(os.Stdout)
+		p.files.CopyTo(p.out)
 	}
 	p.log, p.terminalLog = p.files.Logger(), p.files.FileOnly()
 	p.warnAll(p.java.warnings())
-	return p
 }
 
 // newProcess reads the environment and returns a process without logs.
@@ -67,7 +75,7 @@ func newProcess() *process {
 	if err != nil {
 		home = "."
 	}
-	return &process{home: home, java: java, serialize: serializeType(), proxyLog: zerolog.Nop()}
+	return &process{home: home, out: os.Stdout, java: java, serialize: serializeType(), proxyLog: zerolog.Nop()}
 }
 
 // warn logs a warning and also prints it on standard error, where the operator sees it immediately.
@@ -93,6 +101,9 @@ func (p *process) run(serve func(ctx context.Context) error) error {
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	context.AfterFunc(ctx, stop)
+	if p.fixture != nil {
+		ctx = p.untilInputCloses(ctx)
+	}
 	run.Spawn("release idle memory", func() { releaseIdleMemory(ctx) })
 
 	p.log.Info().Msg("starting rocketd " + version.Text())
@@ -112,6 +123,9 @@ func (p *process) end(err *error) {
 	if closeErr := p.files.Close(); *err == nil {
 		*err = closeErr
 	}
+	if p.fixture != nil {
+		*err = errors.Join(*err, os.RemoveAll(p.fixture.Dir))
+	}
 }
 
 // booted prints a server's boot line and releases the memory used during startup.
@@ -125,7 +139,7 @@ func (p *process) announce(line string) {
 	p.terminalLog.Info().Msg(line)
 	p.proxyLog.Info().Msg(line)
 	if p.dryRun == nil {
-		fmt.Println(line)
+		_, _ = fmt.Fprintln(p.out, line) // the line is in the server log too
 	}
 }
 

@@ -102,8 +102,13 @@ func (o *options) serveCluster(args []string) (err error) {
 	}
 	p.warnAll(cfg.report.Warnings)
 	tlsConfig := certs.DefaultTLSConfig()
-	if err := errors.Join(p.applyTLS(&tlsConfig), tlsConfig.Validate()); err != nil {
+	variables, err := applyEnvironment(&cfg.Config, &tlsConfig)
+	if err := errors.Join(err, checkEnvironment(p.warn, &cfg.Config, &tlsConfig), p.applyTLS(&tlsConfig), tlsConfig.Validate()); err != nil {
 		return err
+	}
+	cfg.sources.markVariables(variables, &cfg.Config)
+	if o.sources = cfg.sources; o.print(&cfg.Config) {
+		return nil
 	}
 	if err := errors.Join(p.checkMisplacedSecurity(&tlsConfig, args), p.checkMisplacedSecurity(&cfg.Config, args)); err != nil {
 		return err
@@ -113,7 +118,11 @@ func (o *options) serveCluster(args []string) (err error) {
 	}
 	tlsConfig.KeepTLS(p.log)
 	cfg.TLS = tlsConfig
-	nameServers := strings.FieldsFunc(cmp.Or(o.namesrvAddr, os.Getenv("NAMESRV_ADDR"), cfg.NamesrvAddr), func(r rune) bool { return r == ';' })
+	inherited := os.Getenv("NAMESRV_ADDR")
+	if variables["namesrvAddr"] != "" {
+		inherited = ""
+	}
+	nameServers := strings.FieldsFunc(cmp.Or(o.namesrvAddr, inherited, cfg.NamesrvAddr), func(r rune) bool { return r == ';' })
 	if len(nameServers) == 0 {
 		return errors.New("a Proxy in cluster mode needs a NameServer address: mqproxy -n localhost:9876. To run a Broker in the same process: mqproxy -pm local")
 	}

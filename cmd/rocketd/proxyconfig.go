@@ -9,9 +9,12 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"rocketd/broker"
 	"rocketd/proxy"
 )
 
@@ -21,10 +24,11 @@ const proxyConfigProperty = "com.rocketmq.proxy.configPath"
 // proxyConfig is the loaded rmq-proxy.json.
 type proxyConfig struct {
 	proxy.Config
-	report proxy.LoadReport
+	report  proxy.LoadReport
+	sources sources
 }
 
-// loadProxyConfig reads rmq-proxy.json, if there is one. It caches the result, because the file may be a pipe.
+// loadProxyConfig reads rmq-proxy.json, if there is one, and the environment. It caches the result, because the file may be a pipe.
 func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 	if o.proxyConfig != nil {
 		return o.proxyConfig, nil
@@ -32,18 +36,29 @@ func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 	file := &proxyConfig{Config: proxy.DefaultConfig()}
 	named := readJavaOptions()[proxyConfigProperty] // also sets RMQ_PROXY_HOME and ROCKETMQ_HOME from Java properties
 	path := cmp.Or(o.proxyFile, named, proxy.FindConfig(os.Getenv("RMQ_PROXY_HOME"), home, os.Getenv("ROCKETMQ_HOME")))
-	if path == "" {
-		return file, nil
+	file.sources.mark("", &file.Config)
+	if path != "" {
+		var err error
+		if file.report, err = file.LoadFile(path); err != nil {
+			return nil, err
+		}
+		file.sources.mark(path, &file.Config)
 	}
-	var err error
-	if file.report, err = file.LoadFile(path); err != nil {
+	// A Proxy in a Broker's process gets the other keys from that Broker.
+	brokerKeys := keysOf(broker.Config{})
+	own := slices.DeleteFunc(keysOf(&file.Config), func(key string) bool { return key != "maxMessageSize" && slices.Contains(brokerKeys, key) })
+	variables := map[string]string{}
+	if err := applyVariables(&file.Config, own, variables); err != nil {
 		return nil, err
 	}
+	file.report.Set = slices.AppendSeq(file.report.Set, maps.Keys(variables))
 	if !file.TLSTestModeEnable {
 		file.TLSKeyPath = cmp.Or(file.TLSKeyPath, findInProxyHome("conf/tls/rocketmq.key"))
 		file.TLSCertPath = cmp.Or(file.TLSCertPath, findInProxyHome("conf/tls/rocketmq.crt"))
 	}
-	o.proxyConfig = file
+	if path != "" {
+		o.proxyConfig = file
+	}
 	return file, nil
 }
 

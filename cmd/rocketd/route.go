@@ -49,7 +49,10 @@ func loadRoute(file string) (route.Config, web.ExporterConfig, error) {
 	if file == "" {
 		return route.Config{}, exporter, errors.New("pass the route's configuration file, such as -c hz-to-sh.conf")
 	}
-	cfg, err := route.Load(file, &exporter)
+	cfg, err := route.Load(file, &exporter, func(cfg *route.Config) error {
+		_, err := applyEnvironment(cfg, &exporter)
+		return errors.Join(err, checkEnvironment(func(text string) { fmt.Fprintln(os.Stderr, "warning: "+text) }, cfg, &exporter))
+	})
 	return cfg, exporter, errors.Join(err, exporter.Validate())
 }
 
@@ -147,7 +150,7 @@ func (p *process) brokerRoutes(b *broker.Config, brokerFile string, w *web.Serve
 			return nil, fmt.Errorf("routes=%s: no file matches %s", b.RouteFiles, pattern)
 		}
 		for _, file := range found {
-			cfg, _, err := loadRoute(file)
+			cfg, err := route.Load(file, new(web.DefaultExporterConfig())) // the environment is the Broker's
 			if err != nil {
 				return nil, err
 			}

@@ -20,6 +20,7 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/run"
 	"rocketd/namesrv"
+	"rocketd/remoting"
 	"rocketd/web"
 )
 
@@ -27,6 +28,8 @@ func standaloneCommand() *cobra.Command {
 	o := options{proxy: proxyIfPortFree}
 	cmd := &cobra.Command{Use: "standalone", Short: "Run a NameServer and a Broker in one process", Args: cobra.ArbitraryArgs}
 	o.bindBroker(cmd, "standalone")
+	cmd.Flags().BoolVar(&o.ephemeral, "ephemeral", false, "")
+	_ = cmd.Flags().MarkHidden("ephemeral") // brokerHelpFooter describes it
 	cmd.RunE = func(_ *cobra.Command, args []string) error { return o.serveBroker(args, embeddedNameServerConfig) }
 	return cmd
 }
@@ -69,8 +72,8 @@ func isThisMachine(host string) bool {
 	return err == nil && slices.ContainsFunc(hostNetworks(), func(n broker.HostNetwork) bool { return n.Addr.Addr() == ip.Unmap() })
 }
 
-// embeddedNameServerConfig returns the configuration of the in-process NameServer, which listens on the port of the
-// Broker's first NameServer address.
+// embeddedNameServerConfig returns the configuration of the in-process NameServer, which listens on the Broker's
+// bindAddress, and on the port of its first NameServer address.
 func embeddedNameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
 	namesrvConfig := namesrv.DefaultConfig()
 	if cfg.NamesrvAddr == "" {
@@ -78,6 +81,10 @@ func embeddedNameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
 	}
 	first, _, _ := strings.Cut(cfg.NamesrvAddr, ";")
 	port, err := strconv.Atoi(first[strings.LastIndexByte(first, ':')+1:])
+	if host := remoting.BareHost(cfg.BindAddress); host != "" && !net.ParseIP(host).IsUnspecified() {
+		namesrvConfig.BindAddress = cfg.BindAddress
+		cfg.NamesrvAddr = net.JoinHostPort(host, strconv.Itoa(port)) + cfg.NamesrvAddr[len(first):]
+	}
 	namesrvConfig.ListenPort = int32(port)
 	namesrvConfig.TLSConfig = cfg.TLSConfig
 	namesrvConfig.ProxyProtocolTrustedAddresses = cfg.ProxyProtocolTrustedAddresses

@@ -32,6 +32,9 @@ func storeConfig(dir, file string, copyChecks ...func(store.Config) error) (stor
 			return loaded.Config, err
 		}
 	}
+	if _, err := applyEnvironment(&loaded); err != nil {
+		return loaded.Config, err
+	}
 	cfg, original := loaded.Config, loaded.StorePathRootDir
 	cfg.StorePathRootDir, cfg.DLedger = filepath.Clean(dir), loaded.EnableDLegerCommitLog
 	for _, value := range []*string{&cfg.StorePathCommitLog, &cfg.StorePathDLedgerCommitLog, &cfg.ReadOnlyCommitLogStorePaths} {

@@ -61,3 +61,14 @@ func TestRmqtestExample(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(Read(t, "docs/rmqtest.md", "Write a test").Next("go")), 0o644))
 	require.Contains(t, Shell{T: t, Env: []string{"FILE=" + file}}.Run(`go test -v -vet=off "$FILE"`), "--- PASS: TestReminder")
 }
+
+// TestJUnitExample runs the Maven project of docs/test-fixture.md.
+func TestJUnitExample(t *testing.T) {
+	t.Parallel()
+	target.Require(t, target.Java)
+	dir := t.TempDir()
+	env := []string{"ROCKETMQ_HOME=" + install(t).Dir, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -Drocketmq.log.root=" + dir}
+	s := Read(t, "docs/test-fixture.md", "JUnit 5")
+	s.WriteFiles(dir)
+	s.Expect(Shell{T: t, Dir: dir, Prioritized: true, Env: env}.Run(s.Next("sh")))
+}

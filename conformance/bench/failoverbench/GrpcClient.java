@@ -3,7 +3,9 @@
 import java.nio.charset.StandardCharsets;
 import java.util.Map;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
+import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.producer.Producer;
@@ -13,7 +15,12 @@ public class GrpcClient {
     public static void main(String[] args) throws Exception {
         String topic = args[1];
         ClientServiceProvider provider = ClientServiceProvider.loadService();
-        ClientConfiguration config = ClientConfiguration.newBuilder().setEndpoints(args[0]).build();
+        ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(args[0]);
+        String user = System.getenv("ROCKETMQ_ACCESS_KEY");
+        if (user != null) {
+            builder.setCredentialProvider(new StaticSessionCredentialsProvider(user, System.getenv("ROCKETMQ_SECRET_KEY")));
+        }
+        ClientConfiguration config = builder.build();
         provider.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(topic)
             .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
             .setMessageListener(m -> {

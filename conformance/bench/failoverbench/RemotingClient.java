@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
@@ -11,7 +14,9 @@ import org.apache.rocketmq.common.message.Message;
 public class RemotingClient {
     public static void main(String[] args) throws Exception {
         String topic = args[1];
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic);
+        String user = System.getenv("ROCKETMQ_ACCESS_KEY");
+        AclClientRPCHook hook = user == null ? null : new AclClientRPCHook(new SessionCredentials(user, System.getenv("ROCKETMQ_SECRET_KEY")));
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic, hook, new AllocateMessageQueueAveragely());
         consumer.setNamesrvAddr(args[0]);
         consumer.subscribe(topic, "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
@@ -19,7 +24,7 @@ public class RemotingClient {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
-        DefaultMQProducer producer = new DefaultMQProducer(topic + "-producer");
+        DefaultMQProducer producer = new DefaultMQProducer(topic + "-producer", hook);
         producer.setNamesrvAddr(args[0]);
         producer.start();
         for (int i = 0; ; i++) {

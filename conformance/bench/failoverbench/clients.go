@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,6 +33,8 @@ const sourceDir = "conformance/bench/failoverbench"
 type client struct {
 	name string
 	stop func() error
+	// wrapper is a command that runs its arguments in the client's network.
+	wrapper []string
 
 	mu                     sync.Mutex
 	lastSent, lastReceived time.Time
@@ -121,7 +124,8 @@ func (c *client) startJava(jars, class, home, addr, topic string) error {
 		return err
 	}
 	home = filepath.Join(home, topic)
-	cmd := exec.Command("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home="+home, "-cp", classes, class, addr, topic)
+	line := slices.Concat(c.wrapper, []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home="+home, "-cp", classes, class, addr, topic})
+	cmd := exec.Command(line[0], line[1:]...)
 	out, err := cmd.StdoutPipe()
 	if err = errors.Join(err, os.MkdirAll(home, 0o755)); err == nil {
 		err = cmd.Start()

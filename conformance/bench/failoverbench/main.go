@@ -26,7 +26,7 @@ var (
 	warmUp   = flag.Duration("warm-up", 20*time.Second, "duration of the warm-up load on a Java group")
 	duration = flag.Duration("d", 3*time.Second, "duration of each measured load")
 	heap     = flag.String("heap", "2g", "heap of each Java Broker")
-	part     = flag.String("part", "", "servers or pauses; empty: both")
+	part     = flag.String("part", "", "servers, pauses or kubernetes; empty: the first two")
 	modes    = flag.String("modes", "", "measure pauses only in the modes whose name contains this text, and update no page")
 	only     = flag.String("events", "", "measure pauses only for the events whose name contains this text, and update no page")
 	keep     = flag.Bool("keep", false, "keep the servers' logs and stores")
@@ -45,8 +45,11 @@ func main() {
 }
 
 func run() error {
+	if *part == "kubernetes" {
+		return measureKubernetes()
+	}
 	if *part != "" && *part != "servers" && *part != "pauses" {
-		return fmt.Errorf("-part %s: must be servers or pauses", *part)
+		return fmt.Errorf("-part %s: must be servers, pauses or kubernetes", *part)
 	}
 	if *part != "pauses" {
 		if err := compareServers(); err != nil || *part != "" {

@@ -1,0 +1,138 @@
+{{- /* SPDX-License-Identifier: Apache-2.0 */}}
+{{- /* For each replica group: its broker.conf, a StatefulSet whose ordinals are the Brokers' IDs, and a Service for each pod. */}}
+
+{{- define "rocketd.brokerConfig" }}
+{{- $root := first . }}{{ $group := last . }}{{ $v := $root.Values }}
+{{- $keys := dict "brokerClusterName" $v.clusterName "brokerName" $group.name "metricsExporterType" "PROM" "metricsPromExporterHost" "0.0.0.0" }}
+{{- with $v.console.ingress.host }}{{ $_ := set $keys "consoleHosts" . }}{{ end }}
+{{- if $v.auth.enabled }}
+{{- $_ := merge $keys (dict "authenticationEnabled" true "authorizationEnabled" true "innerLinkMode" "enforcing") }}
+{{- if $v.nameserver.replicas }}{{ $_ = set $keys "consoleBrokers" "*" }}{{ end }}
+{{- end }}
+{{- if not $v.nameserver.replicas }}
+{{- $_ := merge $keys (dict "namesrvAddr" "127.0.0.1:9876" "resourcesFile" "/etc/rocketd/resources/resources.yaml") }}
+{{- end }}
+{{- if gt (int $group.replicas) 1 }}
+{{- $voters := list }}
+{{- range until (int $group.replicas) }}
+{{- $voters = append $voters (printf "%d@%s-%s-%d.%s:10913" (add1 .) $root.Release.Name $group.name (add1 .) (include "rocketd.domain" $root)) }}
+{{- end }}
+{{- $_ := merge $keys (dict "electionVoters" (join ";" $voters) "inSyncReplicas" 2 "shutdownRelayMillis" 35000) }}
+{{- end }}
+{{- range $key, $value := $v.broker.config }}{{ $_ := set $keys $key $value }}{{ end }}
+{{- include "rocketd.properties" $keys }}
+{{- end }}
+
+{{- define "rocketd.brokerSpec" }}
+{{- $root := first . }}{{ $group := last . }}{{ $v := $root.Values }}
+{{- $standalone := not $v.nameserver.replicas }}
+terminationGracePeriodSeconds: {{ add 120 (div (int ($v.broker.config.shutdownRelayMillis | default 35000)) 1000) }}
+{{ include "rocketd.affinity" (list $root "broker" $group.name) }}
+containers:
+  - name: broker
+    args: [sh, {{ ternary "standalone" "mqbroker" $standalone }}, -c, /etc/rocketd/conf/broker.conf, --enable-proxy={{ not $v.proxy.replicas }}]
+    env:
+      - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+      - {name: ROCKETD_BROKER_IP1, value: "$(POD_NAME).{{ include "rocketd.domain" $root }}"}
+      {{- if gt (int $group.replicas) 1 }}
+      - {name: ROCKETD_BROKER_ID, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+      {{- end }}
+      {{- if not $v.proxy.replicas }}
+      - {name: RMQ_PROXY_HOME, value: /etc/rocketd}
+      {{- end }}
+      {{- include "rocketd.accountEnv" $root | nindent 6 }}
+      {{- with $v.broker.env }}{{ toYaml . | nindent 6 }}{{ end }}
+    ports:
+      - {name: remoting, containerPort: 10911}
+      - {name: http, containerPort: 5557}
+    {{- include "rocketd.probes" "/readyz?sync" | nindent 4 }}
+    resources: {{ toJson $v.broker.resources }}
+    volumeMounts:
+      - {name: conf, mountPath: /etc/rocketd/conf}
+      - {name: data, mountPath: /home/rocketmq/store, subPath: store}
+      {{- if $standalone }}
+      - {name: data, mountPath: /home/rocketmq/namesrv, subPath: namesrv}
+      - {name: resources, mountPath: /etc/rocketd/resources}
+      {{- end }}
+volumes:
+  - {name: conf, configMap: {name: {{ $root.Release.Name }}-{{ $group.name }}}}
+  {{- if $standalone }}{{ include "rocketd.resourcesVolume" $root | nindent 2 }}{{ end }}
+{{- end }}
+
+{{- range $group := .Values.broker.groups }}
+{{- $name := printf "%s-%s" $.Release.Name .name }}
+{{- $selector := include "rocketd.selector" (list $ "broker" .name) }}
+{{- $files := dict "broker.conf" (include "rocketd.brokerConfig" (list $ .) | trim) }}
+{{- if not $.Values.proxy.replicas }}{{ $_ := set $files "rmq-proxy.json" (toJson $.Values.proxy.config) }}{{ end }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+data: {{- toYaml $files | nindent 2 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+  annotations:
+    {{- include "rocketd.fixed" $ | nindent 4 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .replicas }}
+  ordinals: {start: 1}
+  podManagementPolicy: Parallel # the first election needs all voters
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $selector | nindent 8 }}
+      annotations: {{- merge (dict "rocketd/config" (toJson $files | sha256sum)) $.Values.broker.podAnnotations | toYaml | nindent 8 }}
+    spec: {{- include "rocketd.podSpec" (list $ (include "rocketd.brokerSpec" (list $ .)) $.Values.broker.pod) | nindent 6 }}
+  volumeClaimTemplates: {{- include "rocketd.volumeClaim" (list $.Values.broker.storage (dict "rocketd/replicas" (toString .replicas))) | nindent 4 }}
+{{- range until (int .replicas) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-{{ add1 . }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true # a replica must be reachable to get in sync, and while it relays requests before it stops
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ add1 . }}
+  ports:
+    - {name: vip, port: 10909}
+    - {name: remoting, port: 10911}
+    {{- if gt (int $group.replicas) 1 }}
+    - {name: replication, port: 10912}
+    - {name: election, port: 10913}
+    {{- else if not $.Values.proxy.replicas }}
+    - {name: proxy, port: 8080}
+    - {name: grpc, port: 8081}
+    {{- end }}
+{{- end }}
+{{- if gt (int .replicas) 1 }}
+---
+{{ include "rocketd.disruptionBudget" (list $name $selector) }}
+{{- end }}
+{{- end }}
+
+{{- if .Values.networkPolicy }}
+{{- $brokers := include "rocketd.selector" (list . "broker") | fromYaml | toJson }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}-broker
+  labels: {{- include "rocketd.labels" . | nindent 4 }}
+spec:
+  podSelector: {matchLabels: {{ $brokers }}}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 5557}, {port: 8080}, {port: 8081}, {port: 9876}, {port: 10909}, {port: 10911}]
+    - ports: [{port: 10912}, {port: 10913}]
+      from: [{podSelector: {matchLabels: {{ $brokers }}}}]
+{{- end }}

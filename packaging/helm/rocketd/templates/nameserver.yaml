@@ -1,0 +1,86 @@
+{{- /* SPDX-License-Identifier: Apache-2.0 */}}
+{{- /* The NameServers. Clients use one Service for all; Brokers and Proxies address each one. */}}
+
+{{- define "rocketd.nameserverSpec" }}
+{{ include "rocketd.affinity" (list . "nameserver") }}
+containers:
+  - name: nameserver
+    args: [sh, mqnamesrv, -c, /etc/rocketd/conf/namesrv.conf]
+    env:
+      {{- include "rocketd.accountEnv" . | nindent 6 }}
+      {{- with .Values.nameserver.env }}{{ toYaml . | nindent 6 }}{{ end }}
+    ports:
+      - {name: remoting, containerPort: 9876}
+      - {name: http, containerPort: 5558}
+    {{- include "rocketd.probes" "/readyz" | nindent 4 }}
+    lifecycle: {preStop: {exec: {command: [sleep, "5"]}}} # until the Service has stopped sending new connections here
+    resources: {{ toJson .Values.nameserver.resources }}
+    volumeMounts:
+      - {name: conf, mountPath: /etc/rocketd/conf}
+      - {name: data, mountPath: /home/rocketmq/namesrv, subPath: namesrv}
+volumes:
+  - {name: conf, configMap: {name: {{ .Release.Name }}-namesrv}}
+{{- end }}
+
+{{- $name := printf "%s-namesrv" .Release.Name }}
+{{- $replicas := int .Values.nameserver.replicas }}
+{{- $selector := include "rocketd.selector" (list . (ternary "nameserver" "broker" (gt $replicas 0))) }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- include "rocketd.labels" . | nindent 4 }}
+spec:
+  selector: {{- $selector | nindent 4 }}
+  ports:
+    - {name: remoting, port: 9876}
+{{- if $replicas }}
+{{- $keys := dict "metricsExporterType" "PROM" "metricsPromExporterHost" "0.0.0.0" "namesrvAuthenticationEnabled" .Values.auth.enabled }}
+{{- range $key, $value := .Values.nameserver.config }}{{ $_ := set $keys $key $value }}{{ end }}
+{{- $config := include "rocketd.properties" $keys | trim }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+data: {{- dict "namesrv.conf" $config | toYaml | nindent 2 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ $replicas }}
+  ordinals: {start: 1}
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $selector | nindent 8 }}
+      annotations: {{- merge (dict "rocketd/config" (sha256sum $config)) .Values.nameserver.podAnnotations | toYaml | nindent 8 }}
+    spec: {{- include "rocketd.podSpec" (list . (include "rocketd.nameserverSpec" .) .Values.nameserver.pod) | nindent 6 }}
+  volumeClaimTemplates: {{- include "rocketd.volumeClaim" (list .Values.nameserver.storage dict) | nindent 4 }}
+{{- range until $replicas }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-{{ add1 . }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true # a restarted NameServer is ready when the Brokers have registered again
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ add1 . }}
+  ports:
+    - {name: remoting, port: 9876}
+{{- end }}
+{{- if gt $replicas 1 }}
+---
+{{ include "rocketd.disruptionBudget" (list $name $selector) }}
+{{- end }}
+{{- end }}

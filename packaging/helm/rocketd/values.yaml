@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+# The defaults: one small pod with a NameServer, a Broker and gRPC. values-production.yaml is a cluster with failover.
+# See docs/kubernetes.md.
+
+image:
+  repository: rocketd # not in any registry: build it with `make image`, and push it to yours
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+clusterName: DefaultCluster
+clusterDomain: cluster.local
+
+nameserver:
+  replicas: 0 # 0: the NameServer runs in the process of the only Broker
+  config: {} # keys of namesrv.conf
+  storage: {size: 1Gi, className: ""}
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 128Mi}
+  env: [] # more variables, such as a secret key from a Secret
+  pod: {} # merged into the pod's spec, such as nodeSelector, tolerations or priorityClassName
+  podAnnotations: {}
+
+broker:
+  # The replica groups. A group has 1 replica, or 3, 5 or 7 that elect their master. An upgrade drains a group before it removes it.
+  groups:
+    - {name: broker-a, replicas: 1}
+  config: {} # keys of broker.conf
+  storage: {size: 10Gi, className: ""}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 256Mi}
+  env: []
+  pod: {}
+  podAnnotations: {}
+
+proxy:
+  replicas: 0 # 0: the only Broker serves gRPC itself
+  config: {} # keys of rmq-proxy.json
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 256Mi}
+  env: []
+  pod: {}
+  podAnnotations: {}
+
+# Access to the Proxies from outside Kubernetes, for remoting and gRPC clients.
+external:
+  type: "" # NodePort or LoadBalancer
+  host: "" # the name or IP address that these clients connect to
+  remotingPort: 30080
+  grpcPort: 30081
+  annotations: {}
+  allowUnauthenticated: false
+
+# required: the pods of a replica group, the NameServers and the Proxies each need different nodes. preferred: they get them if possible.
+antiAffinity: preferred
+
+# Declared topics, consumer groups and users, in the format of docs/resources.md. An upgrade applies them without a restart.
+topics: []
+groups: []
+users: []
+
+auth:
+  enabled: false
+  existingSecret: "" # has the keys admin-password and inner-password. If empty, the chart generates one and keeps it
+  usersSecret: "" # has the password of each declared user, under the user's name
+
+tls:
+  existingSecret: "" # has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them
+  enforcing: false # reject clients without TLS
+
+console:
+  ingress:
+    host: "" # if set, an Ingress publishes the console
+    className: ""
+    tlsSecret: ""
+    annotations: {}
+
+monitoring:
+  podMonitor: false # needs the Prometheus Operator
+  labels: {} # of the PodMonitor and the PrometheusRule
+  rules: "" # --set-file monitoring.rules=conf/monitoring/alerts.yml creates a PrometheusRule
+  dashboard: "" # --set-file monitoring.dashboard=conf/monitoring/grafana.json creates a ConfigMap for Grafana's sidecar
+
+networkPolicy: true # only this release's Brokers may reach the replication and election ports
+
+scaling:
+  joinSeconds: 65 # how long a new replica group is read-only, so that consumers find it before producers do
+  drainSeconds: 240 # how long an upgrade waits for the drain of a removed group. Keep it below Helm's --timeout
