@@ -345,3 +345,21 @@ func TestConsumersRejoinARestartedBrokerWithoutARequest(t *testing.T) {
 		require.Empty(t, b.requests(protocol.HeartBeat), "a client that has stopped sending heartbeats is not kept alive")
 	})
 }
+
+// The messages of an abandoned pop would stay invisible for a minute.
+func TestStoppingProxyWaitsBrieflyForPops(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		b := c.startBroker("a", "a:1", 0)
+		peer, err := c.client().Peer(t.Context(), "proxy:8080")
+		require.NoError(t, err)
+		for delay, completes := range map[time.Duration]bool{500 * time.Millisecond: true, 3 * time.Second: false} {
+			b.popDelay.Store(int64(delay))
+			ctx, cancel := context.WithCancelCause(t.Context())
+			time.AfterFunc(100*time.Millisecond, func() { cancel(backend.ErrShutdown) })
+			began := time.Now()
+			_, err := c.Handle(ctx, "a", peer, protocol.NewRequest(protocol.PopMessage, &protocol.PopHeader{ConsumerGroup: "g", Topic: "orders", PollMs: 20_000}))
+			require.Equal(t, completes, err == nil, err)
+			require.Less(t, time.Since(began), 2*time.Second)
+		}
+	})
+}

@@ -183,8 +183,9 @@ func (k *kubernetes) run(script string) error {
 
 func (k *kubernetes) startClients() (all []*client, err error) {
 	const (
-		inside  = `exec nsenter -n -t "$(pgrep -f '^sleep 1234567')" "$@"`
-		outside = `exec nsenter --net=/run/netns/outside "$@"`
+		// A JVM that starts on a busy machine can miss its own timeout for the first request.
+		inside  = `for attempt in 1 2 3; do nsenter -n -t "$(pgrep -f '^sleep 1234567')" "$@"; done`
+		outside = `for attempt in 1 2 3; do nsenter --net=/run/netns/outside "$@"; done`
 	)
 	env := []string{"ROCKETMQ_ACCESS_KEY=app", "ROCKETMQ_SECRET_KEY=secret-of-app",
 		"JAVA_TOOL_OPTIONS=-Dtls.enable=true -Dtls.test.mode.enable=false -Dtls.client.authServer=true -Dtls.client.trustCertPath=" + filepath.Join(k.state, "tls.crt")}

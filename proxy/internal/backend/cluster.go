@@ -26,6 +26,7 @@ import (
 	"rocketd/certs"
 	"rocketd/internal/notify"
 	"rocketd/internal/rpc"
+	"rocketd/internal/run"
 	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -36,6 +37,10 @@ const Timeout = 3 * time.Second
 
 // maxCallbacks limits the Broker-to-client requests in progress for one client.
 const maxCallbacks = 256
+
+// popGrace is how long a stopping Proxy still waits for a POP. The Broker keeps an abandoned one until its connection closes,
+// and the messages that it takes meanwhile stay invisible. A busy consumer's POP completes within this time.
+const popGrace = time.Second
 
 // ErrShutdown is the cancellation cause that also aborts POP requests, which otherwise outlive their context.
 var ErrShutdown = errors.New("proxy: the server is shutting down")
@@ -131,7 +136,7 @@ func (cl *Cluster) Handle(ctx context.Context, broker string, peer remoting.Peer
 // connect opens the connection for a client's request to the Broker at addr.
 func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoting.Peer, code int32) (string, CallFunc, error) {
 	client := cl.clientFor(peer, code == protocol.HeartBeat || code == protocol.LiteSubscriptionCtl)
-	_, err := client.Peer(ctx, addr) // the dial has a timeout
+	conn, err := client.Peer(ctx, addr) // the dial has a timeout
 	return addr, func(ctx context.Context, original *protocol.Command) (*protocol.Command, error) {
 		req := *original
 		req.Fields = slices.Clone(req.Fields)
@@ -139,7 +144,11 @@ func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoti
 		if cl.cfg.IsClientCall(ctx) {
 			req.SetField(protocol.ExtForClient, "true")
 		}
-		ctx, cancel := requestContext(ctx, &req)
+		ctx, cancel := requestContext(ctx, &req, func() {
+			if client != cl.shared {
+				_ = conn.Close() // makes the Broker drop the POP
+			}
+		})
 		defer cancel()
 		return client.Call(ctx, addr, cl.sign(ctx, &req, peer.RemoteAddr()))
 	}, err
@@ -154,8 +163,8 @@ func (cl *Cluster) sign(ctx context.Context, req *protocol.Command, from string)
 }
 
 // requestContext adds the request's timeout to ctx. A POP continues when its client disconnects, so that the Proxy
-// receives the popped messages and can return them.
-func requestContext(ctx context.Context, req *protocol.Command) (context.Context, context.CancelFunc) {
+// receives the popped messages and can return them. abandoned is called if a shutdown has ended the POP.
+func requestContext(ctx context.Context, req *protocol.Command, abandoned func()) (context.Context, context.CancelFunc) {
 	if req.Code != protocol.PopMessage && req.Code != protocol.PopLiteMessage {
 		return clockwork.WithTimeout(ctx, wall, Timeout)
 	}
@@ -165,8 +174,14 @@ func requestContext(ctx context.Context, req *protocol.Command) (context.Context
 	}
 	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), wall, time.Duration(h.PollMs)*time.Millisecond+Timeout)
 	unwatch := context.AfterFunc(ctx, func() {
-		if cause := context.Cause(ctx); errors.Is(cause, ErrShutdown) || errors.Is(cause, errMasterReplaced) {
+		switch cause := context.Cause(ctx); {
+		case errors.Is(cause, errMasterReplaced):
 			cancel()
+		case errors.Is(cause, ErrShutdown):
+			if run.Sleep(detached, wall, popGrace); detached.Err() == nil {
+				cancel()
+				abandoned()
+			}
 		}
 	})
 	return detached, func() { unwatch(); cancel() }

@@ -8,5 +8,4 @@ for attempt in 1 2 3 4 5 6 7 8 9 10; do
 	sleep "$attempt" # the topic route may not be complete yet
 done
 mqadmin --strict printMsg -t $topic | grep "$HOSTNAME"
-nc -z "$PROXY" 8080
-nc -z "$PROXY" 8081
+for port in 8080 8081; do bash -c ": </dev/tcp/$PROXY/$port"; done
