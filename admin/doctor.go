@@ -16,6 +16,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
+	"rocketd/internal/diagnostics"
 )
 
 func doctorCommand() *command {
@@ -40,6 +41,7 @@ type diagnosis struct {
 	Incomplete bool        `json:"incomplete"`
 	Dismissed  []dismissal `json:"dismissed"`
 	Bundle     string      `json:"bundle,omitempty"`
+	Draining   []string    `json:"draining,omitempty"` // the replica groups that drainBroker has made read-only
 
 	Controllers   []controllerMember `json:"controllers,omitempty"`
 	ReplicaGroups []replicaGroup     `json:"replicaGroups,omitempty"`
@@ -107,6 +109,12 @@ func runDoctor(s *session, o parsedOptions) (err error) {
 		s.printf("%s\n", text(say.T("No findings, but the check is incomplete")))
 	case len(found) == 0:
 		s.printf("%s\n", text(say.T("Nothing is wrong")))
+	}
+	for _, b := range cluster.Brokers {
+		if b.ID == ask.MasterID && b.Status[diagnostics.DrainAttribute] != diagnostics.NotDraining {
+			result.Draining = append(result.Draining, b.Name)
+			s.printf("%s\n", text(say.T("{1} is draining: producers use the other Brokers. mqadmin drainBroker shows what remains.", b.Name)))
+		}
 	}
 	s.printFailover(&result, cluster, text)
 	s.printCoverage(&result, cluster, text)

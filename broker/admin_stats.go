@@ -31,6 +31,9 @@ func (b *Broker) brokerRuntimeInfo(_ context.Context, c *remoting.Call, _ *proto
 	if err := b.addDiagnostics(c, table); err != nil {
 		return nil, err
 	}
+	if err := b.addDrainReport(c, table); err != nil {
+		return nil, err
+	}
 	return nil, c.SetJSONBody(protocol.KVTable{Table: table})
 }
 

@@ -40,6 +40,9 @@ const (
 var topicAttributes = attribute.Topic.WithNumber(dedup.WindowAttribute, 0, dedup.MaxWindowSeconds)
 
 func (b *Broker) createTopic(ctx context.Context, c *remoting.Call, req *protocol.CreateTopicHeader) (_ *protocol.Empty, err error) {
+	if state, ok := b.requestedDrainState(c); ok {
+		return nil, b.setDrainState(ctx, c, state)
+	}
 	defer b.monitor.TimeTopicUpdate(&err, b.isSystemTopic(req.Topic))()
 	cfg, err := b.requestedTopic(req)
 	if err != nil {

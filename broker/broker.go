@@ -29,6 +29,7 @@ import (
 	"rocketd/broker/internal/cluster"
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/internal/diagnosis"
+	"rocketd/broker/internal/drain"
 	"rocketd/broker/internal/history"
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/monitor"
@@ -134,6 +135,7 @@ type Broker struct {
 	history      *history.Recorder
 	monitor      *monitor.Monitor
 	diagnosis    *diagnosis.Recorder
+	drain        *drain.Service
 
 	storeHost netip.AddrPort // this Broker's advertised address, stored in every message
 	props     brokerProps
@@ -234,6 +236,7 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 		Remoting: b.client, Clock: b.clock, NameServers: b.registrar, RandomInt: b.rand.Int32N,
 	})
 	b.newTables(&cfg, bloom)
+	b.drain = b.newDrain(&cfg)
 	b.replication = b.newReplication(&cfg, epoch, links)
 	if epoch != nil {
 		b.gate = b.newGate(&cfg, epoch.IsMaster())

@@ -47,6 +47,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	b.lite.Open(b.store)
 	b.transactions = b.newTransactions()
 	b.monitor.Open(b.store, b.timer, b.transactions)
+	b.openDrain()
 
 	// The names are the keys of leases.json.
 	features := replication.Features{

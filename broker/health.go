@@ -14,7 +14,7 @@ import (
 	"rocketd/protocol"
 )
 
-// CheckReady returns nil if the Broker accepts messages and has registered with a NameServer, and otherwise the reason
+// CheckReady returns nil if the Broker can serve clients and has registered with a NameServer, and otherwise the reason
 // in one sentence. A NameServer outage after that does not affect readiness, because clients keep their cached routes.
 func (b *Broker) CheckReady() error {
 	if err := b.checkStarted(); err != nil {
@@ -24,8 +24,8 @@ func (b *Broker) CheckReady() error {
 	switch {
 	case b.lifecycle.stopping.Load():
 		return errors.New("the broker is stopping")
-	case cfg.BrokerPermission&protocol.PermWrite == 0:
-		return fmt.Errorf("brokerPermission=%d: the broker rejects sends", cfg.BrokerPermission)
+	case cfg.BrokerPermission&(protocol.PermRead|protocol.PermWrite) == 0: // consumers still need a read-only Broker
+		return fmt.Errorf("brokerPermission=%d: the broker serves neither producers nor consumers", cfg.BrokerPermission)
 	case b.nowMs() < cfg.StartAcceptSendRequestTimeMs:
 		return fmt.Errorf("startAcceptSendRequestTimeStamp: the broker rejects sends until %s", time.UnixMilli(cfg.StartAcceptSendRequestTimeMs).Format(startAcceptLayout))
 	}
@@ -45,7 +45,7 @@ func (b *Broker) checkStarted() error {
 }
 
 // CheckInSync returns nil if this replica is in sync, so that the next server may be restarted, and otherwise the reason.
-// It may query the master and the NameServers. Unlike CheckReady it accepts a Broker that is being drained.
+// It may query the master and the NameServers.
 func (b *Broker) CheckInSync(ctx context.Context) error { return b.checkInSync(ctx, &b.syncGate) }
 
 // CheckInSync is Broker.CheckInSync for a Broker that must also be able to vote.

@@ -29,7 +29,9 @@ func TestReadiness(t *testing.T) {
 	close(b.lifecycle.ready)
 	require.EqualError(t, b.CheckReady(), "no name server has accepted the registration yet: 127.0.0.1:"+dead+" does not respond")
 	change(func(c *Config) { c.BrokerPermission = 4 })
-	require.EqualError(t, b.CheckReady(), "brokerPermission=4: the broker rejects sends")
+	require.ErrorContains(t, b.CheckReady(), "no name server has accepted", "consumers need a read-only Broker")
+	change(func(c *Config) { c.BrokerPermission = 0 })
+	require.EqualError(t, b.CheckReady(), "brokerPermission=0: the broker serves neither producers nor consumers")
 	change(func(c *Config) {
 		c.BrokerPermission, c.StartAcceptSendRequestTimeMs = 6, b.nowMs()+60_000
 	})

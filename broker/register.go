@@ -15,6 +15,7 @@ import (
 
 	"rocketd/broker/internal/registrar"
 	"rocketd/broker/meta"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 )
@@ -113,8 +114,14 @@ func (b *Broker) newRegistrar(detectedIP string) *registrar.Registrar {
 			}
 			return nil, err
 		},
-		Host:     registrar.Host{DetectedIP: detectedIP, Networks: b.deps.Host.networks, Listener: b.lifecycle.addr.Load},
-		Settings: func() *registrar.Settings { return b.cfg.Load().registrarSettings() },
+		Host: registrar.Host{DetectedIP: detectedIP, Networks: b.deps.Host.networks, Listener: b.lifecycle.addr.Load},
+		Settings: func() *registrar.Settings {
+			s := b.cfg.Load().registrarSettings()
+			if b.drain != nil && b.drain.State() != diagnostics.NotDraining { // nil during New
+				s.Permission &^= protocol.PermWrite
+			}
+			return s
+		},
 		Topics: func() registrar.Topics {
 			topics, version := b.topics.All()
 			b.replication.StampVersion(&version)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -41,7 +42,7 @@ func (b *Broker) sendReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	h.Properties = replyProperties(cfg, h.Properties)
 	result := &protocol.SendResult{MsgID: "0", QueueID: queueID}
 	pushErr := b.pushReply(ctx, c, h, queueID)
-	if cfg.StoreReplyMessageEnable {
+	if cfg.StoreReplyMessageEnable && b.drain.State() != diagnostics.Sealed {
 		if err := b.storeReply(c, h, queueID, result); err != nil {
 			b.log.Warn().Err(err).Str("topic", h.Topic).Msg("failed to store a reply message")
 			if pushErr != nil { // a store failure matters only if the push to the producer failed too

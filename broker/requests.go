@@ -226,7 +226,7 @@ func (b *Broker) adminRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.ConsumeMessageDirectly, l.relay, b.consumeDirectly, remoting.Needs(protocol.Sub), remoting.NeedsBy(b.messageByID("msgId", protocol.Sub)))
 
 	// The handlers are in admin_topic.go, internal/monitor/offsets.go.
-	remoting.Handle(m, protocol.UpdateAndCreateTopic, l.relay, replication.Replicated(b.replication, b.createTopic), remoting.Needs(protocol.Create))
+	remoting.Handle(m, protocol.UpdateAndCreateTopic, l.relay, replication.Replicated(b.replication, b.createTopic), remoting.Needs(protocol.Create), remoting.NeedsBy(b.drainNeeds))
 	remoting.Handle(m, protocol.UpdateAndCreateTopicList, l.relay, replication.Replicated(b.replication, b.createTopicList), remoting.NeedsBy(inBody(topicListNeeds)))
 	remoting.Handle(m, protocol.GetAllTopicConfig, l.admin, replication.Chunked(b.replication, b.allTopicConfig), remoting.NeedsList(protocol.ResourceTopic))
 	remoting.Handle(m, protocol.GetTopicStatsInfo, l.admin, b.monitor.TopicStats, remoting.Needs(protocol.Get))

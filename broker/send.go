@@ -61,6 +61,9 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 	if err := b.checkSend(cfg, h); err != nil {
 		return nil, err
 	}
+	if err := b.drain.CheckSend(h.Topic); err != nil {
+		return nil, err
+	}
 	if b.replication.Durability() != 0 && b.replication.Pending.Full() {
 		return nil, protocol.Errorf(protocol.SystemBusy, remoting.Overload)
 	}

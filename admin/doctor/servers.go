@@ -11,6 +11,7 @@ import (
 
 	"rocketd/admin/ask"
 	"rocketd/admin/say"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 )
 
@@ -126,7 +127,14 @@ func readOnly(s *Snapshot, b *Broker) *Finding {
 	if perm, err := strconv.Atoi(b.Config["brokerPermission"]); err == nil && int32(perm)&protocol.PermWrite == 0 {
 		f.Evidence, f.Command = say.T("The Broker has brokerPermission={1}.", perm), say.Command("updateBrokerConfig", "-b", b.Addr, "-k", "brokerPermission", "-v", "6")
 	}
-	if topics := s.dependentTopics(b); topics != nil {
+	topics := s.dependentTopics(b)
+	if b.Status[diagnostics.DrainAttribute] != diagnostics.NotDraining {
+		if topics == nil {
+			return nil
+		}
+		f.Command = say.Command("drainBroker", "-b", b.Name, "--undo")
+	}
+	if topics != nil {
 		f.Level, f.WayOut = Wrong, say.T("Enable writes again: no other Broker accepts sends to {1}.", abbreviate(topics))
 	}
 	return f

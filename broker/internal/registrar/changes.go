@@ -41,7 +41,7 @@ func (r *Registrar) registerChanges(ctx context.Context, ns *nameServer) (done b
 	}
 	changed, known := r.deps.ChangedTopics(ns.lastCounter)
 	s := r.deps.Settings() // loaded second, as in register
-	if !known || s.FullOnly || ns.lastPermission != s.Permission || r.deps.Clock.Since(ns.lastFull) >= fullIntervalOf(len(ns.lastTopics), s) {
+	if !known || s.FullOnly || ns.permissionChanged(s, changed) || r.deps.Clock.Since(ns.lastFull) >= fullIntervalOf(len(ns.lastTopics), s) {
 		return false, nil
 	}
 	// The list is empty if the previous registration already included a concurrent change.

@@ -143,7 +143,7 @@ func (r *Registrar) register(ctx context.Context, ns *nameServer, healthy bool) 
 	all := r.deps.Topics()
 	s := r.deps.Settings() // loaded second, so that a new data version is never sent with the old brokerPermission
 	changed, deleted := ns.diff(all)
-	if len(changed.Configs) > 0 && ns.lastPermission == s.Permission && !s.FullOnly {
+	if len(changed.Configs) > 0 && !ns.permissionChanged(s, changed) && !s.FullOnly {
 		switch complete, err := r.registerPartial(ctx, ns, s, all, changed); {
 		case err != nil && !rpc.Rejected(err): // if the partial registration was rejected, send the full list
 			return err
@@ -159,6 +159,12 @@ func (r *Registrar) register(ctx context.Context, ns *nameServer, healthy bool) 
 		ns.lastCounter = all.Version.Counter
 	}
 	return err
+}
+
+// permissionChanged reports whether the permissions of all topics may have changed, which needs a full registration. The
+// topic that is named after the Broker holds the drain state, and s may have been ahead of it at the last registration.
+func (ns *nameServer) permissionChanged(s *Settings, changed Topics) bool {
+	return ns.lastPermission != s.Permission || changed.Configs[s.Name] != nil
 }
 
 // diff returns the topics that were added or changed since the last registration (none before the first one), and

@@ -34,7 +34,7 @@ const (
 type Settings struct {
 	Cluster, Name string
 	ID            int64
-	Permission    int32 // brokerPermission, which masks the permissions of all topics
+	Permission    int32 // masks the permissions of all topics: brokerPermission, without write during a drain
 	HAAddr        string
 	Addresses
 	Discovery

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Admin changes to topics, groups, request modes, read permissions and users.
+// Admin changes to topics, groups, request modes, read permissions, users and the drain state.
 
 package workload
 
@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/sim/history"
 	"rocketd/protocol"
 )
@@ -47,6 +48,10 @@ func admin(l *load) {
 				l.setUp(groupRequest(e.key, manyRetries, nil))
 			}
 		}
+	}
+	// A drain changes the topic routes, which would stop Proxies, cross-cluster replication and forwarding between Brokers.
+	if env := l.env; len(env.Brokers) == 1 && env.Proxy == "" && len(env.LocalProxies) == 0 && env.RemoteNameServer == "" {
+		entries = append(entries, entry{entryKind{"drain", 0, 1, writeDrainState, readDrainState}, env.Brokers[0], env.Brokers[0]})
 	}
 	l.rounds(func(c *client) {
 		e := pick(c.random, entries...)
@@ -107,6 +112,19 @@ func readTopic(c *client, addr, name string) (int32, bool) {
 	r := c.call(addr, protocol.NewRequest(protocol.GetTopicConfig, &protocol.GetTopicConfigHeader{Topic: name}))
 	ok := r.decode(&topic) || r.Code == protocol.TopicNotExist
 	return topic.ReadQueueNums, ok
+}
+
+// drainStates omits the state sealed, in which the other workloads could not send. It is stored in the same way.
+var drainStates = []string{diagnostics.NotDraining, diagnostics.Draining}
+
+func writeDrainState(broker string, _, state int32) *protocol.Command {
+	return topicRequest(broker, 1, "+"+diagnostics.DrainAttribute+"="+drainStates[state])
+}
+
+func readDrainState(c *client, addr, _ string) (int32, bool) {
+	var info protocol.KVTable
+	ok := c.call(addr, &protocol.Command{Code: protocol.GetBrokerRuntimeInfo}).decode(&info)
+	return int32(slices.Index(drainStates, info.Table[diagnostics.DrainAttribute])), ok
 }
 
 func writeGroup(name string, _, retries int32) *protocol.Command {

@@ -1,0 +1,272 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// report.go: counts what would be lost with this Broker. The counts come from stored offsets, so they also hold right
+// after a restart or failover. They may be too high, but are never 0 while a message remains.
+
+package drain
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"rocketd/broker/delay"
+	"rocketd/broker/internal/attribute"
+	"rocketd/broker/internal/lite"
+	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/position"
+	"rocketd/broker/meta"
+	"rocketd/broker/pop"
+	"rocketd/broker/session"
+	"rocketd/internal/diagnostics"
+	"rocketd/protocol/message"
+	"rocketd/store"
+)
+
+const (
+	// maxReads limits the waiting messages that are read from one system queue to find their real topics.
+	maxReads = 1000
+	// maxEntries limits the entries of a report that have names. The others are summed up by kind.
+	maxEntries = 10_000
+)
+
+// Sources are the components that a report reads.
+type Sources struct {
+	Store     *store.Store
+	Timer     *delay.Timer // nil if timerWheelEnable=false
+	Groups    *meta.Groups
+	Offsets   *meta.Offsets
+	Delays    *meta.Delays
+	Consumers *session.Consumers
+	Positions *position.Tracker
+	Pops      *popservice.Service
+	Lite      *lite.Service
+
+	IsSystemTopic   func(topic string) bool
+	SendsInProgress func() int
+	FailingMs       func() map[string]int64 // by NameServer: for how long registrations have failed
+}
+
+// count is the state of one report.
+type count struct {
+	*Service
+	Sources
+	groupsOf map[string][]string             // by topic: the groups that have offsets in it or subscribe to it
+	entries  map[diagnostics.Remaining]int64 // the keys have no Count
+}
+
+// Report counts the remaining messages.
+func (s *Service) Report() *diagnostics.DrainReport {
+	c := count{Service: s, Sources: s.sources, entries: map[diagnostics.Remaining]int64{}}
+	r := &diagnostics.DrainReport{BrokerName: s.BrokerName, State: s.State(), LogEnd: c.Store.Marks().Appended}
+	for addr, ms := range c.FailingMs() {
+		if ms > 0 {
+			r.Unregistered = append(r.Unregistered, addr)
+			s.restartQuietPeriod("")
+		}
+	}
+	slices.Sort(r.Unregistered)
+	quiet := s.quiet.Load()
+	r.QuietMs, r.LastSendTopic = s.Clock.Since(quiet.since).Milliseconds(), quiet.lastTopic
+
+	c.add(diagnostics.KindSend, "", "", int64(c.SendsInProgress()))
+	c.findGroups()
+	c.timer()
+	for _, topic := range c.Store.Topics() {
+		for _, id := range c.Store.Queues(topic) {
+			c.queue(topic, id)
+		}
+	}
+	c.lightQueues()
+	for entry, n := range c.entries {
+		entry.Count = n
+		r.Remaining = append(r.Remaining, entry)
+	}
+	slices.SortFunc(r.Remaining, func(a, b diagnostics.Remaining) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group))
+	})
+	return r
+}
+
+func (c *count) add(kind, topic, group string, n int64) {
+	if n <= 0 {
+		return
+	}
+	key := diagnostics.Remaining{Kind: kind, Topic: topic, Group: group}
+	if c.entries[key] == 0 && len(c.entries) >= maxEntries {
+		key = diagnostics.Remaining{Kind: kind}
+	}
+	c.entries[key] += n
+}
+
+// findGroups fills groupsOf. It omits deleted groups, which may have left their offsets.
+func (c *count) findGroups() {
+	c.groupsOf = map[string][]string{}
+	add := func(group string, topics ...string) {
+		if _, exists := c.Groups.Get(group); !exists {
+			return
+		}
+		for _, topic := range topics {
+			c.groupsOf[topic] = append(c.groupsOf[topic], group)
+		}
+	}
+	for group, topics := range c.Offsets.TopicsByGroup() {
+		add(group, topics...)
+	}
+	for _, p := range c.Offsets.Progress() { // it includes groups that only have start offsets
+		add(p.Group, p.Topic)
+	}
+	for _, topic := range c.Store.Topics() {
+		for _, name := range c.Offsets.GroupsOf(topic) {
+			add(strings.TrimSuffix(name, position.BroadcastSuffix), topic)
+		}
+	}
+	for _, name := range c.Consumers.Names() {
+		if group, ok := c.Consumers.Group(name); ok {
+			add(name, slices.Collect(maps.Keys(group.Subscriptions()))...)
+		}
+	}
+	for topic, groups := range c.groupsOf {
+		slices.Sort(groups)
+		c.groupsOf[topic] = slices.Compact(groups)
+	}
+}
+
+// timer counts scheduled messages and POP records. It relies on the wheel being empty, not on the wheel's total, in which
+// a repeated recall can offset another message.
+func (c *count) timer() {
+	if c.Timer == nil {
+		first, end, _ := c.Store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
+		c.add(diagnostics.KindScheduled, message.TimerTopic, "", end-first)
+		return
+	}
+	state := c.Timer.State()
+	unknown, known := state.Unentered, int64(0)
+	if state.DueMs != 0 {
+		for _, t := range c.Timer.Topics() {
+			if t.Topic == "" {
+				continue
+			}
+			kind := diagnostics.KindScheduled
+			if known += t.Waiting; t.Topic == c.ReviveTopic {
+				kind = diagnostics.KindPop
+			}
+			c.add(kind, t.Topic, "", t.Waiting)
+		}
+		if known == 0 || c.Timer.HasWaitingBefore(c.logStart) { // the timer's files do not record topics
+			unknown += max(state.Waiting-known, 1)
+		}
+	}
+	c.add(diagnostics.KindScheduled, message.TimerTopic, "", unknown)
+}
+
+func (c *count) queue(topic string, id int32) {
+	first, end, _ := c.Store.QueueRangeWithUnconfirmed(topic, id)
+	switch {
+	case topic == message.TimerTopic, topic == message.OpHalfTopic:
+	case topic == message.ScheduleTopic:
+		next, _ := c.Delays.Get(id + 1)
+		c.waiting(diagnostics.KindDelayed, topic, id, max(next, first), end)
+	case topic == message.HalfTopic: // a decided message counts until the transaction check has passed it
+		next, _ := c.Offsets.Query(message.TransConsumerGroup, topic, id)
+		c.waiting(diagnostics.KindHalf, topic, id, max(next, first), end)
+	case topic == message.TransCheckMaxTimeTopic:
+		c.add(diagnostics.KindDeadLetter, topic, "", end-first)
+	case message.IsDLQTopic(topic):
+		c.add(diagnostics.KindDeadLetter, topic, strings.TrimPrefix(topic, message.DLQPrefix), end-first)
+	case topic == c.ReviveTopic:
+		if last, ok := c.Offsets.Query(message.ReviveGroup, topic, id); ok {
+			first = max(first, last+1)
+		}
+		c.add(diagnostics.KindPop, topic, "", end-first)
+	case len(c.groupsOf[topic]) == 0 && (c.IsSystemTopic(topic) || c.isLiteParent(topic)):
+		// No group is expected to read traces or replies, and lightQueues counts the messages of lite topics.
+	default:
+		c.unconsumed(topic, topic, id, first, end)
+	}
+}
+
+func (c *count) isLiteParent(name string) bool {
+	topic, ok := c.Topics.Get(name)
+	return ok && c.Store.HasLightQueues() && topic.Attributes[attribute.MessageType] == "LITE"
+}
+
+// waiting counts the messages of a system queue under their real topics.
+func (c *count) waiting(kind, topic string, id int32, from, end int64) {
+	for last := min(end, from+maxReads); from < last; from++ {
+		target := topic
+		if phyOffset, _, _, ok := c.Store.TagsCodeAt(topic, id, from); ok {
+			if m, err := c.Store.Message(phyOffset); err == nil {
+				target, _ = m.Property(message.PropRealTopic)
+			}
+		}
+		if group, retry := strings.CutPrefix(target, message.RetryPrefix); retry {
+			c.add(diagnostics.KindRetry, target, group, 1)
+		} else {
+			c.add(kind, target, "", 1)
+		}
+	}
+	c.add(kind, topic, "", end-from)
+}
+
+// unconsumed counts, under the name shown, what each group has not consumed from a queue. Without a group, that is
+// everything.
+func (c *count) unconsumed(shown, topic string, id int32, first, end int64) {
+	kind, owner := diagnostics.KindUnconsumed, ""
+	if group, retry := strings.CutPrefix(topic, message.RetryPrefix); retry {
+		kind, owner = diagnostics.KindRetry, group
+	}
+	if len(c.groupsOf[topic]) == 0 {
+		c.add(kind, shown, owner, end-first)
+	}
+	for _, group := range c.groupsOf[topic] {
+		if c.Lite.Parent(group) == shown {
+			continue // lightQueues adds the lag of lite groups
+		}
+		original := popservice.OriginalTopic(shown, group)
+		c.add(kind, original, group, end-max(c.offset(group, topic, id), first))
+		c.add(diagnostics.KindPop, original, group, c.Pops.Outstanding(pop.Queue{Topic: topic, Group: group, QueueID: id}).Inflight)
+	}
+}
+
+// offset returns the offset of a group's slowest consumer, or 0 if it has none. A group without connected consumers may
+// have used either message model.
+func (c *count) offset(group, topic string, id int32) int64 {
+	var offsets []int64
+	add := func(offset int64, ok bool) bool {
+		if ok {
+			offsets = append(offsets, offset)
+		}
+		return ok
+	}
+	pulled, broadcasting := c.Positions.BroadcastOffsets(group, topic)
+	if broadcasting {
+		add(pulled[id], true)
+	} else if !add(c.Offsets.Query(group, topic, id)) {
+		add(c.Offsets.Beginning(group, topic, id))
+	}
+	if _, connected := c.Consumers.Group(group); broadcasting || !connected {
+		add(c.Offsets.Query(group+position.BroadcastSuffix, topic, id))
+	}
+	if len(offsets) == 0 {
+		return 0
+	}
+	return slices.Min(offsets)
+}
+
+// lightQueues counts lite topics under their parent topic, and the other light queues under their common prefix.
+func (c *count) lightQueues() {
+	if !c.Store.HasLightQueues() {
+		return
+	}
+	for q := range c.Store.EachLightQueue("") {
+		parent, _, _ := lite.Split(q.Name)
+		c.unconsumed(cmp.Or(parent, message.LMQPrefix), q.Name, 0, q.Min, q.Max)
+	}
+	for parent, groups := range c.Lite.BoundGroups() {
+		for _, group := range groups {
+			c.add(diagnostics.KindUnconsumed, parent, group, c.Lite.Lag(group).Messages)
+		}
+	}
+}
