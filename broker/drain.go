@@ -10,6 +10,10 @@ import (
 	"strings"
 
 	"rocketd/broker/internal/drain"
+	"rocketd/broker/internal/lite"
+	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/position"
+	"rocketd/broker/pop"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
@@ -24,7 +28,12 @@ func (b *Broker) newDrain(cfg *Config) *drain.Service {
 func (b *Broker) openDrain() {
 	b.drain.Open(drain.Sources{
 		Store: b.store, Timer: b.timer, Groups: b.groups, Offsets: b.offsets, Delays: b.delays, Consumers: b.clients.Consumers,
-		Positions: b.positions, Pops: b.pops, Lite: b.lite,
+		Lite: drain.LiteTopics{
+			Split: lite.Split, Parent: b.lite.Parent, BoundGroups: b.lite.BoundGroups,
+			Lag: func(group string) int64 { return b.lite.Lag(group).Messages },
+		},
+		BroadcastSuffix: position.BroadcastSuffix, BroadcastOffsets: b.positions.BroadcastOffsets,
+		Inflight: func(q pop.Queue) int64 { return b.pops.Outstanding(q).Inflight }, OriginalTopic: popservice.OriginalTopic,
 		IsSystemTopic: b.isSystemTopic, SendsInProgress: b.lanes.send.Busy, FailingMs: b.registrar.FailingMs,
 	})
 }

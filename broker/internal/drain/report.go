@@ -12,10 +12,6 @@ import (
 	"strings"
 
 	"rocketd/broker/delay"
-	"rocketd/broker/internal/attribute"
-	"rocketd/broker/internal/lite"
-	"rocketd/broker/internal/popservice"
-	"rocketd/broker/internal/position"
 	"rocketd/broker/meta"
 	"rocketd/broker/pop"
 	"rocketd/broker/session"
@@ -39,13 +35,24 @@ type Sources struct {
 	Offsets   *meta.Offsets
 	Delays    *meta.Delays
 	Consumers *session.Consumers
-	Positions *position.Tracker
-	Pops      *popservice.Service
-	Lite      *lite.Service
+	Lite      LiteTopics
+
+	BroadcastSuffix  string // ends the name under which the offsets of a broadcasting group are stored
+	BroadcastOffsets func(group, topic string) (pulled map[int32]int64, broadcasting bool)
+	Inflight         func(pop.Queue) int64
+	OriginalTopic    func(topic, group string) string // maps a POP retry topic to the original topic
 
 	IsSystemTopic   func(topic string) bool
 	SendsInProgress func() int
 	FailingMs       func() map[string]int64 // by NameServer: for how long registrations have failed
+}
+
+// LiteTopics describes the lite topics and their consumer groups.
+type LiteTopics struct {
+	Split       func(queue string) (parent, name string, ok bool)
+	Parent      func(group string) string  // "" for other groups
+	BoundGroups func() map[string][]string // by parent topic
+	Lag         func(group string) int64
 }
 
 // count is the state of one report.
@@ -119,7 +126,7 @@ func (c *count) findGroups() {
 	}
 	for _, topic := range c.Store.Topics() {
 		for _, name := range c.Offsets.GroupsOf(topic) {
-			add(strings.TrimSuffix(name, position.BroadcastSuffix), topic)
+			add(strings.TrimSuffix(name, c.BroadcastSuffix), topic)
 		}
 	}
 	for _, name := range c.Consumers.Names() {
@@ -189,7 +196,7 @@ func (c *count) queue(topic string, id int32) {
 
 func (c *count) isLiteParent(name string) bool {
 	topic, ok := c.Topics.Get(name)
-	return ok && c.Store.HasLightQueues() && topic.Attributes[attribute.MessageType] == "LITE"
+	return ok && c.Store.HasLightQueues() && topic.Attributes["message.type"] == "LITE"
 }
 
 // waiting counts the messages of a system queue under their real topics.
@@ -224,9 +231,9 @@ func (c *count) unconsumed(shown, topic string, id int32, first, end int64) {
 		if c.Lite.Parent(group) == shown {
 			continue // lightQueues adds the lag of lite groups
 		}
-		original := popservice.OriginalTopic(shown, group)
+		original := c.OriginalTopic(shown, group)
 		c.add(kind, original, group, end-max(c.offset(group, topic, id), first))
-		c.add(diagnostics.KindPop, original, group, c.Pops.Outstanding(pop.Queue{Topic: topic, Group: group, QueueID: id}).Inflight)
+		c.add(diagnostics.KindPop, original, group, c.Inflight(pop.Queue{Topic: topic, Group: group, QueueID: id}))
 	}
 }
 
@@ -240,14 +247,14 @@ func (c *count) offset(group, topic string, id int32) int64 {
 		}
 		return ok
 	}
-	pulled, broadcasting := c.Positions.BroadcastOffsets(group, topic)
+	pulled, broadcasting := c.BroadcastOffsets(group, topic)
 	if broadcasting {
 		add(pulled[id], true)
 	} else if !add(c.Offsets.Query(group, topic, id)) {
 		add(c.Offsets.Beginning(group, topic, id))
 	}
 	if _, connected := c.Consumers.Group(group); broadcasting || !connected {
-		add(c.Offsets.Query(group+position.BroadcastSuffix, topic, id))
+		add(c.Offsets.Query(group+c.BroadcastSuffix, topic, id))
 	}
 	if len(offsets) == 0 {
 		return 0
@@ -261,12 +268,12 @@ func (c *count) lightQueues() {
 		return
 	}
 	for q := range c.Store.EachLightQueue("") {
-		parent, _, _ := lite.Split(q.Name)
+		parent, _, _ := c.Lite.Split(q.Name)
 		c.unconsumed(cmp.Or(parent, message.LMQPrefix), q.Name, 0, q.Min, q.Max)
 	}
 	for parent, groups := range c.Lite.BoundGroups() {
 		for _, group := range groups {
-			c.add(diagnostics.KindUnconsumed, parent, group, c.Lite.Lag(group).Messages)
+			c.add(diagnostics.KindUnconsumed, parent, group, c.Lite.Lag(group))
 		}
 	}
 }
