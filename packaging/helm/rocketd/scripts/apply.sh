@@ -5,7 +5,8 @@ apply() { mqadmin --strict resources apply -c "$CLUSTER" -f "$1" --groups "$GROU
 if [ -n "$ADDED" ]; then
 	echo '{}' >/tmp/nothing.yaml
 	apply /tmp/nothing.yaml # waits for the masters
-	for group in $ADDED; do mqadmin --strict drainBroker -b "$group"; done
+	# Only the first step of a drain is wanted, which takes a group out of the producers' routes, so the command times out.
+	for group in $ADDED; do mqadmin drainBroker -b "$group" --force --timeout 1s || true; done
 fi
 apply /etc/rocketd/resources/resources.yaml
 if [ -n "$ADDED" ]; then
