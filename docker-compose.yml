@@ -18,6 +18,7 @@ services:
     command: sh mqbroker -n namesrv:9876 --enable-proxy
     environment:
       BROKER_ADDR: 127.0.0.1:10911 # for clients on this host; for remote clients, use the host's address
+      ROCKETD_RESOURCES_FILE: /etc/rocketd/resources.yaml
     stop_grace_period: 2m # on a busy disk, a clean shutdown can take longer than the default of 10 s
     depends_on:
       - namesrv
@@ -27,6 +28,7 @@ services:
       - 10911:10911
     volumes:
       - store:/home/rocketmq/store
+      - ./conf/resources.yaml:/etc/rocketd/resources.yaml:ro # topics and groups to create at startup
 
   dashboard:
     image: apacherocketmq/rocketmq-dashboard

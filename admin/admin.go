@@ -39,6 +39,7 @@ type command struct {
 	run         func(s *session, o parsedOptions) error // nil if the command is not supported
 	runtime     bool                                    // errors print as RuntimeException instead of SubCommandException
 	bare        bool                                    // errors print without the "command failed" line
+	strict      bool                                    // a failure exits with 1 even without --strict
 }
 
 // allOptions returns the common options, except those that the command redefines, followed by the command's own.
@@ -133,6 +134,7 @@ func (t *tool) main(ctx context.Context, args []string) int {
 }
 
 func (t *tool) run(ctx context.Context, c *command, args []string) int {
+	t.strict = t.strict || c.strict
 	o, err := parseOptions(c.allOptions(), args)
 	json, formatErr := o.wantsJSON()
 	maxTime, maxTimeErr := o.maxTime()
@@ -215,6 +217,7 @@ const extensionsHelp = `
 Further commands in rocketd:
    doctor                              Diagnose the cluster, or one consumer group or topic.
    voters                              List, add, remove or replace election voters or controllers.
+   resources                           Export, compare or apply a file of topics, groups and users.
    updateAclConfig                     Create or update an ACL 1.0 account.
    deleteAclConfig                     Delete an ACL 1.0 account.
    getAclConfig                        List the ACL 1.0 accounts.
@@ -241,7 +244,7 @@ func Names() []string {
 }
 
 func allCommands() []*command {
-	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand()})
+	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), resourcesCommand()})
 }
 
 func find(name string) *command {

@@ -98,7 +98,7 @@ func (p *parser) token(token string) error {
 	case strings.HasPrefix(token, "-") && len(token) > 1:
 		return p.shortOrLong(token)
 	default:
-		p.found[operandKey] = token // a positional argument; only the doctor command uses one
+		p.found[operandKey] = token // a positional argument, which only rocketd's own commands use
 		return nil
 	}
 }

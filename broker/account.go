@@ -210,6 +210,7 @@ func accountChange[Req any](b *Broker, check func(c *remoting.Call, req *Req) er
 				return nil, err
 			}
 		}
+		b.replication.AwaitJoin(ctx)
 		return change(ctx, c, req)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"errors"
 	"slices"
 
-	"rocketd/broker/internal/attribute"
 	"rocketd/broker/internal/popservice"
+	"rocketd/internal/attribute"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

@@ -18,9 +18,8 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/internal/attribute"
-	"rocketd/broker/internal/dedup"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/attribute"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -36,8 +35,6 @@ const (
 
 	unsetRemark = rpc.UnsetRemark
 )
-
-var topicAttributes = attribute.Topic.WithNumber(dedup.WindowAttribute, 0, dedup.MaxWindowSeconds)
 
 func (b *Broker) createTopic(ctx context.Context, c *remoting.Call, req *protocol.CreateTopicHeader) (_ *protocol.Empty, err error) {
 	defer b.monitor.TimeTopicUpdate(&err, b.isSystemTopic(req.Topic))()
@@ -101,7 +98,7 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 			current = old.Attributes
 			queues[cfg.TopicName] = old.ReadQueueNums
 		}
-		attributes, err := topicAttributes.Apply(!exists, current, cfg.Attributes)
+		attributes, err := attribute.Topic.Apply(!exists, current, cfg.Attributes)
 		if err != nil {
 			return err
 		}

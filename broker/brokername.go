@@ -12,8 +12,8 @@ import (
 	"context"
 	"strings"
 
-	"rocketd/broker/internal/attribute"
 	"rocketd/broker/internal/clients"
+	"rocketd/internal/attribute"
 	"rocketd/internal/queuemap"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"

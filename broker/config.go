@@ -79,6 +79,9 @@ type Config struct {
 	// Route files for cross-cluster replication that runs in this process ([cross-cluster-replication.md](cross-cluster-replication.md)), separated by `,`;
 	// `*` is a wildcard. Relative paths start at the directory of the configuration file.
 	RouteFiles string `conf:"routes,static"`
+	// A YAML file of topics, consumer groups and users that is applied to this replica group at startup ([resources.md](resources.md)).
+	// A relative path starts at the directory of the configuration file.
+	ResourcesFile string `conf:"resourcesFile,static"`
 	// Configuration keys that cannot be updated at run time, separated by `;`.
 	ConfigBlackList string `conf:"configBlackList,static"`
 	// The replication port that slaves connect to. 0 means `listenPort+1`.

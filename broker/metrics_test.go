@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/internal/attribute"
 	"rocketd/broker/stats"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/attribute"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

@@ -16,10 +16,10 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/internal/attribute"
 	"rocketd/broker/internal/switchover"
 	"rocketd/broker/stats"
 	"rocketd/broker/txn"
+	"rocketd/internal/attribute"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

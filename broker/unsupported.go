@@ -7,8 +7,8 @@
 package broker
 
 import (
-	"rocketd/broker/internal/attribute"
 	"rocketd/compat"
+	"rocketd/internal/attribute"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

@@ -144,8 +144,8 @@ func (a *alert) isHidden(s *doctor.Snapshot) bool {
 	if a.Kind == "broker-silent" || strings.HasPrefix(a.Kind, "names") {
 		return false
 	}
-	// users-differ depends on several masters
-	aboutBroker := !a.isGroup && s.Serving(a.Subject) != nil && a.Kind != "users-differ"
+	// users-differ, topics-differ and groups-differ depend on several masters
+	aboutBroker := !a.isGroup && s.Serving(a.Subject) != nil && !slices.Contains([]string{"users-differ", "topics-differ", "groups-differ"}, a.Kind)
 	return slices.ContainsFunc(s.Brokers, func(b *doctor.Broker) bool {
 		return b.Err != nil && (aboutBroker && b.Name == a.Subject || !aboutBroker && s.Serving(b.Name) == b)
 	})

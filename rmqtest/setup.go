@@ -44,6 +44,7 @@ var fixedKeys = map[string]string{
 	"brokerIP1":                   "the servers listen on the loopback interface only",
 	"namesrvAddr":                 "the Broker has a NameServer of its own",
 	"fetchNameSrvAddrByDnsLookup": "the Broker has a NameServer of its own",
+	"resourcesFile":               "use CreateTopic and CreateUser",
 	"storePathRootDir":            "use the option Folder",
 	"storePathCommitLog":          "use the option Folder",
 	"readOnlyCommitLogStorePaths": "use the option Folder",

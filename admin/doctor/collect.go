@@ -81,6 +81,7 @@ func Diagnose(a ask.Asker, prev *Snapshot, limits Thresholds) *Snapshot {
 	l.compareAccounts()
 	l.keepUnresponsive()
 	l.sortTopics()
+	l.compareResources()
 	l.queryGroups()
 	l.Work = a.Clock.Since(began)
 	l.queryFailover()

@@ -86,7 +86,7 @@ var (
 	nameServerRules = []func(*Snapshot, *NameServer) *Finding{nameServerDown, nameServerLacksBrokers}
 	brokerRules     = []func(*Snapshot, *Broker) *Finding{
 		unregistered, noMaster, readOnly, diskFull, slaveMissing, slaveLacksMetadata, slaveBehind, timerLate, producersGone, accountsDiffer,
-		reserveTimeIgnored, liteUnsupported, scheduledLost,
+		reserveTimeIgnored, liteUnsupported, scheduledLost, topicsDiffer, groupsDiffer,
 	}
 	clientRules = []func(*Snapshot) []*Finding{topicsReadOnly, sendsFailing, topicsMissing, unknownGroupsBlocked}
 	groupRules  = []func(*Snapshot, *Group) *Finding{

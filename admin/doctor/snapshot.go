@@ -108,6 +108,8 @@ type Broker struct {
 	consume      consumeSettings
 	accountsRead bool
 	ignored      ignoredAttributes
+	lacksTopics  resourceDifference
+	otherGroups  resourceDifference
 }
 
 // Number returns an integer from the runtime info, or 0 if it is absent.

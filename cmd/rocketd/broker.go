@@ -18,6 +18,7 @@ import (
 	"rocketd/broker/election/vote"
 	"rocketd/conf/javakeys"
 	"rocketd/internal/convert"
+	"rocketd/internal/resources"
 	"rocketd/internal/run"
 	"rocketd/namesrv"
 	"rocketd/proxy"
@@ -64,7 +65,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		if cfg.LightQueuesEnabled() && os.Getenv("GOGC") == "" {
 			run.Spawn("limit heap growth", func() { limitHeapGrowth(ctx) })
 		}
-		g, b := run.NewGroup(ctx), parts.broker
+		g, b := run.NewGroup(ctx), p.withResources(parts)
 		if o.hasProxy() {
 			if err := p.startLocalProxy(g, b, parts.web, o); err != nil {
 				return err
@@ -90,6 +91,7 @@ type brokerParts struct {
 	web        *web.Server
 	routes     []localRoute
 	runConsole func(context.Context) error
+	resources  *resources.File // nil without resourcesFile
 }
 
 // assembleBroker validates the configuration, creates the components and opens the HTTP port. `migrate check` calls it
@@ -109,6 +111,9 @@ func (p *process) assembleBroker(cfg broker.Config, file string) (parts brokerPa
 		return parts, err
 	}
 	parts = brokerParts{broker: b, web: w, routes: routes, runConsole: p.mountConsole(w, b)}
+	if parts.resources, err = loadResources(&cfg, file); err != nil {
+		return parts, err
+	}
 	purpose := httpPurpose
 	if hasConsole(&cfg) {
 		purpose += ", and the console at " + cfg.URL(cfg.BrokerIP1) + web.ConsolePath
@@ -200,6 +205,7 @@ type brokerServer interface {
 	Ready() <-chan struct{}
 	Config() *broker.Config
 	CheckReady() error
+	CheckInSync(ctx context.Context) error
 	RecordRejection(topic, group string, denied bool, reason string)
 	proxy.Broker
 }

@@ -53,6 +53,9 @@ func TestLayoutOfFindingsAndOutcomes(t *testing.T) {
 	s, second := twoMasters(t)
 	b := s.newTab()
 	check := func(name string) { b.checkLayout(name); b.checkControls(name) }
+	onSecond := s.newBrowser()
+	onSecond.broker = second.Addr
+	onSecond.topic("audit", 1) // each master has a topic of its own
 	s.topic("orders", 1, "billing", "stock", "mailer")
 	s.await("", "^Nothing is wrong", "3 consumer groups")
 	b.open("")

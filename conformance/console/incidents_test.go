@@ -136,6 +136,7 @@ func TestIncidentADiskFillsUp(t *testing.T) {
 	s := newSite(t, c.Names.Addr, second.Addr).serve()
 	b := s.newTab()
 	s.topic("orders", 1)
+	s.topic("audit", 1) // each master has a topic of its own
 	s.broker = c.Broker.Addr
 	s.topic("orders", 1)
 	s.topic("invoices", 1)

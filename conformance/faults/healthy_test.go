@@ -178,6 +178,7 @@ var workloads = map[string]func(s *scene){
 		s.cluster = newCluster(s.t, defaultThresholds)
 		servers := []*server{s.addNameServer(), s.addNameServer(), s.addBroker("broker-a"), s.addBroker("broker-a", slaveKeys...), s.addBroker("broker-b")}
 		s.create("", "")
+		s.run("updateTopic -t placed -b " + servers[4].addr) // each master has a topic of its own
 		s.consume(everything, succeed)
 		s.keepSending(s.producer())
 		s.awaitRegistered(s.t, s.names[1], servers[4].addr)

@@ -135,6 +135,16 @@ var serverFaults = []fault{
 		await(s.t, "the new master to copy the existing users", func() bool { return strings.Contains(s.run("listUser -b "+b.addr), "app") })
 		s.run("createUser -b MASTER -u newcomer -p secret-of-newcomer")
 	}},
+	{name: "a new replica group has no topics", want: "topics-differ/broker-b", level: warning, says: "lacks 1 topic of broker-a", inject: func(s *scene) {
+		s.alone(defaultThresholds)
+		s.create("", "")
+		s.addBroker("broker-b")
+	}},
+	{name: "a group is ordered on only one of two masters", want: "groups-differ/broker-b", level: warning, says: "ordered true -> false", inject: func(s *scene) {
+		s.alone(defaultThresholds)
+		s.create("", "-o true")
+		s.run("updateSubGroup -g GROUP -b " + s.addBroker("broker-b").addr)
+	}},
 	{name: "the timer has stopped", want: "timer-late/broker-a", level: critical, inject: func(s *scene) {
 		s.alone(shortThresholds, "timerStopDequeue=true")
 		s.create("", "")

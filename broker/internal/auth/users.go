@@ -61,7 +61,7 @@ func (s *Service) CheckUserDelete(c *remoting.Call, h *protocol.UserHeader) erro
 
 // sentBySuperUser reports whether the sender is a Super user. With authentication disabled, every sender is.
 func (s *Service) sentBySuperUser(c *remoting.Call) bool {
-	return s.Enforcer() == nil || s.Guard.SignedBySuper(c.Request())
+	return s.Enforcer() == nil || inneruser.IsSelf(c.Peer()) || s.Guard.SignedBySuper(c.Request())
 }
 
 // requestUser parses the user in the request body and gives it the name from the request header.
@@ -131,6 +131,9 @@ func (s *Service) maySeePasswords(req *protocol.Command) bool {
 // maskPasswords hides the users' passwords unless the sender may see them. The replicas of a Broker without authentication
 // and without configured users cannot sign, and get the passwords without a signature.
 func (s *Service) maskPasswords(c *remoting.Call, users []protocol.UserInfo) error {
+	if inneruser.IsSelf(c.Peer()) {
+		return nil
+	}
 	if s.Enforcer() == nil && len(s.ConfiguredPasswords) == 0 {
 		if replica, err := s.SentByReplica(c); replica || err != nil {
 			return err

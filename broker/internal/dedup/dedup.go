@@ -19,6 +19,7 @@ import (
 	"rocketd/broker/meta"
 	"rocketd/broker/repeat"
 	"rocketd/broker/session"
+	"rocketd/internal/attribute"
 	"rocketd/internal/metrics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -27,9 +28,9 @@ import (
 
 const (
 	// WindowAttribute is the topic attribute that overrides Config.DefaultSeconds.
-	WindowAttribute = "duplicate.window.seconds"
+	WindowAttribute = attribute.DedupWindow
 	// MaxWindowSeconds is the longest deduplication window.
-	MaxWindowSeconds = 3600
+	MaxWindowSeconds = attribute.MaxDedupWindowSeconds
 )
 
 // Config holds the settings that can change at run time. broker.RepeatSettings documents them.

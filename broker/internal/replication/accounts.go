@@ -123,6 +123,7 @@ func (m *Manager) JoinCluster(ctx context.Context, g *run.Group) {
 		return
 	}
 	firstAttempt, attempted := clockwork.WithTimeout(ctx, m.Clock, joinTimeout)
+	m.joining.Store(new(firstAttempt.Done()))
 	g.Go(0, "accounts", func(ctx context.Context) error {
 		err := m.copyClusterAccounts(ctx)
 		attempted()
@@ -141,6 +142,16 @@ func (m *Manager) JoinCluster(ctx context.Context, g *run.Group) {
 	})
 	if m.epoch == nil {
 		<-firstAttempt.Done()
+	}
+}
+
+// AwaitJoin waits for the first attempt of JoinCluster, which a new user on this master would cancel.
+func (m *Manager) AwaitJoin(ctx context.Context) {
+	if attempted := m.joining.Load(); attempted != nil {
+		select {
+		case <-*attempted:
+		case <-ctx.Done():
+		}
 	}
 }
 

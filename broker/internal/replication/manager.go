@@ -155,6 +155,8 @@ type Manager struct {
 	listener  net.Listener // the bound HA port, until Start begins to serve it
 	snapshots snapshots
 	createdMs int64 // the creation time, which keeps table versions unique across restarts
+
+	joining atomic.Pointer[<-chan struct{}] // closed after the first attempt of JoinCluster; nil without one
 }
 
 // New returns a Manager without doing I/O. epoch is nil without automatic failover.

@@ -17,11 +17,11 @@ import (
 
 // rule describes the valid values of an attribute: an enum, a number in a range, a boolean, or else any text.
 type rule struct {
-	immutable bool     // can be set only when the topic or group is created
-	values    []string // the values of an enum
-	min, max  int64    // the inclusive range of a number
-	number    bool
-	boolean   bool
+	fixed    string   // the default of an attribute that can be set only at creation; otherwise empty
+	values   []string // the values of an enum
+	min, max int64    // the inclusive range of a number
+	number   bool
+	boolean  bool
 }
 
 // Attribute keys, and the values that the Broker acts on.
@@ -30,6 +30,9 @@ const (
 	QueueType     = "queue.type"
 	CleanupPolicy = "cleanup.policy"
 	ReserveTime   = "reserve.time"
+	DedupWindow   = "duplicate.window.seconds"
+
+	MaxDedupWindowSeconds = 3600
 
 	Mixed      = "MIXED"
 	Lite       = "LITE"
@@ -40,19 +43,16 @@ const (
 // Schema lists the valid attributes of a topic or a group.
 type Schema map[string]rule
 
-// WithNumber returns a copy of the schema with one more numeric attribute.
-func (s Schema) WithNumber(key string, lowest, highest int64) Schema {
-	s = maps.Clone(s)
-	s[key] = rule{number: true, min: lowest, max: highest}
-	return s
-}
+// Fixed returns the default of an attribute that can be set only at creation, and "" for any other.
+func (s Schema) Fixed(key string) string { return s[key].fixed }
 
-// Topic has the topic attributes of Apache RocketMQ.
+// Topic has the topic attributes of Apache RocketMQ, and DedupWindow.
 var Topic = Schema{
-	QueueType:               {immutable: true, values: []string{"SimpleCQ", BatchQueue}},
-	CleanupPolicy:           {immutable: true, values: []string{"DELETE", Compaction}},
+	QueueType:               {fixed: "SimpleCQ", values: []string{"SimpleCQ", BatchQueue}},
+	CleanupPolicy:           {fixed: "DELETE", values: []string{"DELETE", Compaction}},
 	MessageType:             {values: []string{"UNSPECIFIED", Mixed, "TRANSACTION", "PRIORITY", "FIFO", "DELAY", Lite, "NORMAL"}},
 	ReserveTime:             {number: true, min: -1, max: math.MaxInt64},
+	DedupWindow:             {number: true, min: 0, max: MaxDedupWindowSeconds},
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 
@@ -129,7 +129,7 @@ func (s Schema) applyOne(create bool, altered map[string]string, sign byte, key,
 		return protocol.Errorf(protocol.SystemError, "unsupported key: %s", key)
 	case sign == '-' && !set:
 		return protocol.Errorf(protocol.SystemError, "attempt to delete a nonexistent key: %s", key)
-	case a.immutable && !create:
+	case a.fixed != "" && !create:
 		return protocol.Errorf(protocol.SystemError, "attempt to update an unchangeable attribute. key: %s", key)
 	case sign == '-':
 		delete(altered, key)
