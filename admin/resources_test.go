@@ -125,6 +125,9 @@ func TestResourcesAreDeletedAndShrunkOnlyOnRequest(t *testing.T) {
 		require.EqualValues(t, 3, group.RetryMaxTimes, "an omitted field keeps its value")
 		c.expect(1, "resources diff -f FILE")
 
+		c.declare("")
+		require.Contains(t, c.expect(0, "resources apply -f FILE --prune topics,groups,users"), "deleted: 0, differences kept: 6")
+
 		c.declare(strings.Replace(declared, "queues: 4", "queues: 4, writeQueues: 4, perm: 6", 1))
 		require.Contains(t, c.expect(0, "resources apply -f FILE --shrink --prune topics,groups,users,policies"), "deleted: 4, differences kept: 0")
 		require.Equal(t, []any{int32(4), int32(4), int32(6), "FIFO"}, orders())

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/acl"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 )
@@ -111,26 +112,34 @@ func (b *Broker) Compare(f *File, o Options) ([]Change, error) {
 		p.topic(t)
 		delete(topics, t.Name)
 	}
-	for _, name := range undeclared(p, KindTopic, topics) {
+	for _, name := range undeclared(p, KindTopic, f.Topics != nil, topics) {
 		p.add(Delete, KindTopic, name, "", protocol.NewRequest(protocol.DeleteTopicInBroker, &protocol.DeleteTopicHeader{Topic: name}), nil)
 	}
-	for _, name := range undeclared(p, KindGroup, groups) {
+	for _, name := range undeclared(p, KindGroup, f.Groups != nil, groups) {
 		p.add(Delete, KindGroup, name, "", protocol.NewRequest(protocol.DeleteSubscriptionGroup, &protocol.DeleteGroupHeader{GroupName: name}), nil)
 	}
-	for _, name := range undeclared(p, KindUser, users) {
-		if !strings.EqualFold(users[name].User.UserType, "Super") { // the servers and this tool authenticate as Super users
-			p.add(Delete, KindUser, name, "", protocol.NewRequest(protocol.AuthDeleteUser, &protocol.UserHeader{Username: name}), nil)
-		}
+	// Super users remain, because the servers and this tool authenticate as them.
+	maps.DeleteFunc(users, func(_ string, a acl.Account) bool { return strings.EqualFold(a.User.UserType, "Super") })
+	for _, name := range undeclared(p, KindUser, f.Users != nil, users) {
+		p.add(Delete, KindUser, name, "", protocol.NewRequest(protocol.AuthDeleteUser, &protocol.UserHeader{Username: name}), nil)
 	}
 	return p.changes, p.err
 }
 
-// undeclared returns the sorted names in rest if their kind is pruned.
-func undeclared[M ~map[string]T, T any](p *planner, kind string, rest M) []string {
+// undeclared returns the sorted names in rest if their kind is pruned. A file without the list, such as an empty one that a
+// failed export has left, deletes nothing.
+func undeclared[M ~map[string]T, T any](p *planner, kind string, hasList bool, rest M) []string {
 	if !slices.Contains(p.Prune, kind) {
 		return nil
 	}
-	return slices.Sorted(maps.Keys(rest))
+	names := slices.Sorted(maps.Keys(rest))
+	if hasList {
+		return names
+	}
+	for _, name := range names {
+		p.keep(kind, name, "the file has no list of %ss; declare an empty list to delete them all", kind)
+	}
+	return nil
 }
 
 func (p *planner) add(action, kind, name, detail string, req *protocol.Command, body any) {
