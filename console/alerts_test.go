@@ -4,6 +4,7 @@ package console
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ func (c *alertingCluster) run(t *testing.T, d time.Duration) (alerts []string) {
 	for range d / alertingInterval {
 		c.clock.Advance(alertingInterval)
 		c.snapshot = doctor.Look(ask.Asker{Ctx: t.Context(), Client: &c.Cluster, Names: []string{asktest.Names}, Clock: c.clock, Timeout: time.Minute}, c.snapshot)
+		// broker-b has no topics on purpose
+		c.snapshot.Findings = slices.DeleteFunc(c.snapshot.Findings, func(f doctor.Finding) bool { return f.Kind == "topics-differ" })
 		c.alerter.observe(c.snapshot)
 	}
 	for _, a := range c.sent {
