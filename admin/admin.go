@@ -218,6 +218,7 @@ Further commands in rocketd:
    doctor                              Diagnose the cluster, or one consumer group or topic.
    voters                              List, add, remove or replace election voters or controllers.
    drainBroker                         Empty a replica group before it is removed.
+   resources                           Export, compare or apply a file of topics, groups and users.
    updateAclConfig                     Create or update an ACL 1.0 account.
    deleteAclConfig                     Delete an ACL 1.0 account.
    getAclConfig                        List the ACL 1.0 accounts.
@@ -244,7 +245,7 @@ func Names() []string {
 }
 
 func allCommands() []*command {
-	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), drainBrokerCommand()})
+	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand()})
 }
 
 func find(name string) *command {

@@ -22,6 +22,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/broker"
+	"rocketd/internal/resources"
 	"rocketd/internal/run"
 	"rocketd/store"
 	"rocketd/web"
@@ -66,6 +67,9 @@ func (p *process) isolate(cfg *broker.Config, o *options) (err error) {
 	cfg.MetricsExporterType, cfg.MetricsPromExporterHost = web.Prom, loopback
 	cfg.FetchNameSrvAddrByDNSLookup, cfg.FetchNamesrvAddrByAddressServer = false, false
 	cfg.ListenPort, cfg.HAListenPort, cfg.RouteFiles, cfg.ConsoleWebhookURL = 0, 0, "", ""
+	if cfg.ResourcesFile != "" { // the Broker is not told its file, which it would rewrite
+		cfg.ResourcesFile = resources.Resolve(cfg.ResourcesFile, o.file)
+	}
 	freePort := func(addr *string) int32 {
 		port, failure := p.ports.reserve(loopback, 0)
 		*addr, err = net.JoinHostPort(loopback, strconv.Itoa(int(port))), errors.Join(err, failure)
