@@ -7,12 +7,14 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"rocketd/admin/ask"
 	"rocketd/compat"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 )
 
@@ -35,9 +37,10 @@ func updateBrokerConfig(s *session, o parsedOptions) error {
 	update := func(addr string) error {
 		req := ask.Request(protocol.UpdateBrokerConfig, protocol.Empty{})
 		req.Body = change
-		_, err := s.CallBroker(addr, req)
+		resp, err := s.CallBroker(addr, req)
 		if err == nil {
 			s.printf("update broker config success, %s\n", addr)
+			s.warnNotSaved(addr, resp)
 			done.Brokers = append(done.Brokers, addr)
 		}
 		return err
@@ -214,8 +217,18 @@ func updateNamesrvConfigCommand() *command {
 func updateNamesrvConfig(s *session, o parsedOptions) error {
 	change := ask.Request(protocol.UpdateNamesrvConfig, protocol.Empty{})
 	change.Body = compat.AppendProperty(nil, o.text("k"), o.text("v"))
-	if err := s.CallAllNameServers(change); err != nil {
-		return err
+	var failed error
+	if len(s.Names) == 0 {
+		failed = s.CallAllNameServers(change) // reports the missing address
+	}
+	for _, addr := range s.Names {
+		resp, err := s.CallServer(addr, change)
+		if failed = errors.Join(failed, err); err == nil {
+			s.warnNotSaved(addr, resp)
+		}
+	}
+	if failed != nil {
+		return failed
 	}
 	servers := ""
 	if o.has("n") {
@@ -228,4 +241,11 @@ func updateNamesrvConfig(s *session, o parsedOptions) error {
 // changedNameServers is the JSON result of a command that applies a change to all NameServers.
 type changedNameServers struct {
 	NameServers []string `json:"nameServers"`
+}
+
+// warnNotSaved prints the remark of a successful update, which says that a restart will undo it.
+func (s *session) warnNotSaved(addr string, resp *protocol.Command) {
+	if resp.Remark != "" && resp.Remark != rpc.UnsetRemark {
+		s.warn(errors.New("warning: " + addr + ": " + resp.Remark))
+	}
 }

@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,4 +39,18 @@ func TestStatusOfAClusterWithADeadBroker(t *testing.T) {
 	out, _, _ = c.run("brokerStatus", "-c", "DefaultCluster", "-o", "json")
 	require.JSONEq(t, `[{"brokerAddr":"10.0.0.1:10911","status":{"a":"1","b":"2"}},{"brokerAddr":"10.0.0.2:10911","status":{}},
 		{"brokerAddr":"10.0.1.1:10911","error":"connect to 10.0.1.1:10911 failed","status":{}}]`, out)
+}
+
+func TestAnUpdateThatWasNotSavedPrintsAWarning(t *testing.T) {
+	c := newCluster(t)
+	for command, code := range map[string]int32{"updateBrokerConfig -b": protocol.UpdateBrokerConfig, "updateControllerConfig -a": protocol.UpdateControllerConfig,
+		"updateNamesrvConfig -n": protocol.UpdateNamesrvConfig} {
+		for remark, want := range map[string]string{"": "", "not saved": "warning: " + masterAddr + ": not saved\n"} {
+			c.script(masterAddr, code, response{remark: remark})
+			out, errs, exit := c.run(append(strings.Fields(command), masterAddr, "-k", "key", "-v", "1")...)
+			require.Contains(t, out, "config success", command)
+			require.Equal(t, want, errs, command)
+			require.Zero(t, exit)
+		}
+	}
 }

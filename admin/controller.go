@@ -77,9 +77,11 @@ func updateControllerConfig(s *session, o parsedOptions) error {
 	for _, addr := range addrs {
 		change := ask.Request(protocol.UpdateControllerConfig, protocol.Empty{})
 		change.Body = compat.AppendProperty(nil, o.text("k"), o.text("v"))
-		if _, err := s.callUnnamed(addr, change); err != nil {
+		resp, err := s.callUnnamed(addr, change)
+		if err != nil {
 			return err
 		}
+		s.warnNotSaved(addr, resp)
 	}
 	s.printf("update controller config success![%s]\n%s : %s\n", strings.Join(addrs, ", "), o.text("k"), o.text("v"))
 	return s.report(changedControllers{addrs})

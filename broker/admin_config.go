@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // admin_config.go: UPDATE_BROKER_CONFIG(25), GET_BROKER_CONFIG(26). Java: AdminBrokerProcessor, Configuration.
-// Outcomes: 25: Success; NoPermission for a key that must not change; InvalidParameter for an invalid value.
+// Outcomes: 25: Success, with a remark if the change was not saved; NoPermission for a key that must not change;
+// InvalidParameter for an invalid value.
 // Deviations: Java changes every key except a few denied ones, stores unknown keys, and ignores values that it cannot
 // parse. rocketd changes only keys tagged `hot` (CVE-2023-33246, CVE-2023-37582); see applyChanges. An update is
 // atomic, and only the changed lines of the configuration file are rewritten. The advertised address can be changed
@@ -56,8 +57,9 @@ func (b *Broker) updateBrokerConfig(_ context.Context, c *remoting.Call, _ *prot
 	persisted := maps.Clone(changes)
 	// listenPort is not saved: at the next startup the Broker would bind to the new port, not only advertise it.
 	delete(persisted, "listenPort")
-	if err := b.persistChanges(persisted); err != nil { // containers often mount the file read-only
-		b.log.Warn().Err(err).Msg("failed to rewrite the configuration file; the change is applied, but will be lost at the next restart")
+	if warning := settings.RestartWarning(persisted, b.persistChanges(persisted)); warning != "" {
+		b.log.Warn().Msg(warning)
+		c.SetStatus(protocol.Success, warning)
 	}
 	if err := b.store.SetConfig(next.Config); err != nil {
 		return nil, err
@@ -176,8 +178,11 @@ func unknownKey(cfg *Config, key string) error {
 // cannot name another file. As in Java, the previous version is kept as .bak.
 func (b *Broker) persistChanges(changes map[string]string) error {
 	file := b.deps.ConfigFile
-	if file == "" || len(changes) == 0 {
+	if len(changes) == 0 {
 		return nil
+	}
+	if file == "" {
+		return settings.ErrNoFile
 	}
 	return vfs.Edit(b.deps.FS, file, func(text []byte) []byte { return settings.RewriteFile(text, changes) })
 }

@@ -190,8 +190,11 @@ func TestOtherKeysAreRejectedAndNothingChanges(t *testing.T) {
 // Containers often mount the configuration file read-only, and draining a Broker must still work.
 func TestConfigUpdateAppliesIfTheFileIsNotWritable(t *testing.T) {
 	b := newBareBroker(t, nil) // its configuration file does not exist
-	b.mustCall(protocol.UpdateBrokerConfig, "", "brokerPermission=4\n")
+	resp := b.mustCall(protocol.UpdateBrokerConfig, "", "brokerPermission=4\n")
 	require.Equal(t, protocol.PermRead, b.cfg.Load().BrokerPermission)
+	require.Contains(t, resp.Remark, "will be lost at the next restart: failed to save brokerPermission")
+	b.deps.ConfigFile = ""
+	require.Contains(t, b.mustCall(protocol.UpdateBrokerConfig, "", "brokerPermission=6\n").Remark, "started without one")
 }
 
 // forwarded is a peer whose requests are relayed by another server, so that they appear to come from the local machine.

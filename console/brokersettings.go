@@ -146,14 +146,15 @@ func configStep(b *doctor.Broker, key, old, value string) step {
 			return err
 		},
 		apply: func(rq *request) (string, error) {
-			if _, err := rq.CallBroker(addr, req); err != nil {
+			warning, err := sendTo(addr, req)(rq)
+			if err != nil {
 				return "", err
 			}
 			now, err := rq.ConfigAt(addr, protocol.GetBrokerConfig) // a Java Broker ignores a value that it cannot parse
 			if err == nil && now[key] == old {
 				err = reject(http.StatusBadGateway, say.T("The Broker accepted the request, but the value is still {1}.", old))
 			}
-			return "", err
+			return warning, err
 		},
 	}
 }

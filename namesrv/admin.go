@@ -53,8 +53,9 @@ func (s *Server) updateConfig(_ context.Context, c *remoting.Call, _ *protocol.E
 	if len(accepted) == 0 {
 		return nil, nil
 	}
-	if err := s.saveConfig(cfg.ConfigStorePath, accepted); err != nil {
-		s.log.Warn().Err(err).Msg("failed to save the config update: it will be lost when the NameServer restarts")
+	if warning := settings.RestartWarning(accepted, s.saveConfig(cfg.ConfigStorePath, accepted)); warning != "" {
+		s.log.Warn().Msg(warning)
+		c.SetStatus(protocol.Success, warning)
 	}
 	cfg.ApplyConnLimits()
 	s.cfg.Store(&cfg)
@@ -89,7 +90,7 @@ func (s *Server) applyChange(cfg *Config, p compat.Property) (applied bool, err 
 // settings, not from the request's text.
 func (s *Server) saveConfig(file string, changes map[string]string) error {
 	if file == "" {
-		return nil
+		return settings.ErrNoFile
 	}
 	edit := func(text []byte) []byte { return settings.RewriteFile(text, changes) }
 	err := vfs.Edit(s.fs, file, edit)

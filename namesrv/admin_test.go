@@ -104,8 +104,11 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 
 func TestAChangeTakesEffectIfTheFileCannotBeRewritten(t *testing.T) {
 	f := newConfiguredServer(t)
+	require.Empty(t, f.update("orderMessageEnable=false\n").Remark)
 	f.failWrites()
-	require.Equal(t, protocol.Success, f.update("orderMessageEnable=true\n").Code)
+	resp := f.update("orderMessageEnable=true\n")
+	require.Equal(t, protocol.Success, resp.Code)
+	require.Contains(t, resp.Remark, "will be lost at the next restart: failed to save orderMessageEnable")
 	require.True(t, f.config().OrderMessageEnable)
 }
 

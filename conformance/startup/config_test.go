@@ -81,7 +81,7 @@ func TestJavaOptions(t *testing.T) {
 // topic route at once.
 func TestConfigChangesReachTheTopicRoute(t *testing.T) {
 	o := newOperator(t)
-	await(t, o.start("standalone"))
+	await(t, o.start("standalone", "-c", o.write("broker.conf")))
 	admin := func(args ...string) string {
 		out, err := o.Command("mqadmin", args...).CombinedOutput()
 		require.NoError(t, err, string(out))

@@ -53,6 +53,7 @@ func inprocNames(file string) (running, error) {
 	if _, err := conf.Load(file, &cfg); err != nil {
 		return nil, err
 	}
+	cfg.ConfigStorePath = file
 	s, err := namesrv.New(cfg, namesrv.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Listen: net.Listen})
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func inprocBroker(file string, clock clockwork.Clock) (running, error) {
 	if _, err := conf.Load(file, &cfg); err != nil {
 		return nil, err
 	}
-	b, err := broker.New(cfg, broker.Deps{Clock: clock, Log: zerolog.Nop(), Host: broker.Host{Name: "host", PID: os.Getpid(), IP: "127.0.0.1"}})
+	b, err := broker.New(cfg, broker.Deps{ConfigFile: file, Clock: clock, Log: zerolog.Nop(), Host: broker.Host{Name: "host", PID: os.Getpid(), IP: "127.0.0.1"}})
 	if err != nil {
 		return nil, err
 	}

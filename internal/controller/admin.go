@@ -160,8 +160,9 @@ func (s *Server) updateConfig(_ context.Context, c *remoting.Call, _ *protocol.E
 	if err := cfg.Validate(); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if err := s.saveConfig(cfg.ConfigStorePath, accepted); err != nil {
-		s.log.Warn().Err(err).Msg("failed to save the config update: it will be lost when the controller restarts")
+	if warning := settings.RestartWarning(accepted, s.saveConfig(cfg.ConfigStorePath, accepted)); warning != "" {
+		s.log.Warn().Msg(warning)
+		c.SetStatus(protocol.Success, warning)
 	}
 	cfg.ApplyConnLimits()
 	s.cfg.Store(&cfg)
@@ -169,8 +170,11 @@ func (s *Server) updateConfig(_ context.Context, c *remoting.Call, _ *protocol.E
 }
 
 func (s *Server) saveConfig(file string, changes map[string]string) error {
-	if file == "" || len(changes) == 0 {
+	if len(changes) == 0 {
 		return nil
+	}
+	if file == "" {
+		return settings.ErrNoFile
 	}
 	edit := func(text []byte) []byte { return settings.RewriteFile(text, changes) }
 	err := vfs.Edit(s.fs, file, edit)
