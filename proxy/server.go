@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"rocketd/access"
+	"rocketd/internal/memlimit"
 	"rocketd/internal/run"
 	"rocketd/internal/ttlcache"
 	"rocketd/proxy/internal/backend"
@@ -81,6 +82,12 @@ const (
 	maxMetadata      = 64 << 10         // limit on a call's headers, in bytes; gRPC's default is 16 MiB
 )
 
+// streamWindow returns how many bytes a client may send on a call before the Proxy reads them.
+func streamWindow() int32 {
+	const minWindow = 64 << 10 // gRPC ignores lower values
+	return max(memlimit.Fit[int32](flowWindow, memlimit.StreamWindow), minWindow)
+}
+
 // wall is the real clock, for call deadlines, which a test's fake clock must not affect.
 var wall = clockwork.NewRealClock()
 
@@ -107,6 +114,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.transport = transport.New(transport.Config{
 		TLS: tls, Limiter: limiter, MaxUnreadBytes: cfg.MaxUnreadBytes, MaxRequestBytes: int64(cfg.maxBodyBytes() + requestOverhead),
 		OnEvict: s.onEvict, OnRemoting: s.acceptRemoting, Clock: wall, Log: deps.Log,
+		LimitLargeRequests: memlimit.Bytes() > 0, StreamWindowBytes: int64(streamWindow()),
 	})
 	s.grpc = sync.OnceValue(s.newGRPCServer)
 	return s, nil
@@ -119,15 +127,15 @@ func (s *Server) newGRPCServer() *grpc.Server {
 	server := grpc.NewServer(append(s.transport.ServerOptions(),
 		grpc.MaxConcurrentStreams(maxCalls),
 		grpc.ReadBufferSize(readBuffer),
-		grpc.StaticStreamWindowSize(flowWindow), grpc.StaticConnWindowSize(flowWindow),
+		grpc.StaticStreamWindowSize(streamWindow()), grpc.StaticConnWindowSize(flowWindow),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: s.cfg.PermitKeepAliveWithoutCalls}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: connIdleTimeout, Time: pingAfter, Timeout: pingAfter / 3}),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.MaxHeaderListSize(maxMetadata),
 		grpc.InTapHandle(s.beginCall),
 		grpc.ChainUnaryInterceptor(s.interceptUnary), grpc.ChainStreamInterceptor(s.interceptStream),
 	)...)
-	transport.Register(server, v2.MessagingService_ServiceDesc, s)
-	transport.Register(server, grpc_health_v1.Health_ServiceDesc, health.NewServer())
+	s.transport.Register(server, v2.MessagingService_ServiceDesc, s)
+	s.transport.Register(server, grpc_health_v1.Health_ServiceDesc, health.NewServer())
 	reflection.Register(server)
 	return server
 }

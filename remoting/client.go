@@ -62,6 +62,7 @@ func NewClient(cfg ClientConfig, mux *Mux, log zerolog.Logger, dial func(ctx con
 		mux:    mux,
 		log:    log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 		limits: cfg.limits(),
+		long:   clientFrames(),
 		hooks:  Hooks{OnClose: c.evict},
 
 		extraFields: zoneFields(),

@@ -48,7 +48,8 @@ type ServerConfig struct {
 	// Maximum request size in bytes. A larger request closes the connection. `-Dcom.rocketmq.remoting.frameMaxLength`
 	// also sets it.
 	MaxFrameBytes int32 `conf:"serverMaxFrameBytes,static"`
-	// Maximum total bytes buffered for partly received requests larger than 64 KiB, across all connections.
+	// Maximum total bytes buffered for partly received requests larger than 64 KiB, across all connections. At the
+	// limit, senders wait.
 	MaxLongFrameBytes int64 `conf:"serverMaxLongFrameBytes,static"`
 	// Memory budget in bytes for all large requests and responses together. When it is used up, a large request waits
 	// and is rejected after a timeout.
@@ -161,10 +162,11 @@ type limits struct {
 	maxFrame     int
 	maxPending   int64
 	maxParked    int64
-	maxLong      int64
 	sndBuf       int
 	rcvBuf       int
 	serialize    protocol.SerializeType
+
+	reservedTimeout time.Duration
 }
 
 const sweepEvery = time.Second
@@ -179,10 +181,11 @@ func (c *ServerConfig) limits() limits {
 		maxFrame:     int(c.MaxFrameBytes),
 		maxPending:   c.MaxPendingBytes,
 		maxParked:    int64(c.MaxParked),
-		maxLong:      c.MaxLongFrameBytes,
 		sndBuf:       int(c.SndBufBytes),
 		rcvBuf:       int(c.RcvBufBytes),
 		serialize:    c.Serialize,
+
+		reservedTimeout: reservedTimeout,
 	}
 }
 

@@ -32,8 +32,8 @@ type shared struct {
 	extraFields []protocol.Field // added to every outbound request
 	signer      Signer           // signs outbound requests; may be nil
 
-	longBytes atomic.Int64 // bytes buffered for large frames, across all connections
-	memory    memory
+	long   *longFrames
+	memory memory
 }
 
 // Hooks are called when connections open and close. They must not block for long.
@@ -87,6 +87,7 @@ type conn struct {
 	opaque     int32                            // guarded by mu: the last opaque assigned
 
 	done        chan struct{} // closed when the connection closes
+	drainBegan  chan struct{} // closed when draining is set
 	held        atomic.Int64  // bytes of pending output and of in-flight requests
 	inFlight    atomic.Int64  // bytes of running requests that have no memory reservation
 	readPaused  atomic.Bool   // backpressure has paused the reader goroutine
@@ -103,6 +104,8 @@ type conn struct {
 	writeSince atomic.Int64 // when the write of the current chunk began
 	frameSince atomic.Int64 // when the first bytes of the partly received frame arrived
 	frameBytes atomic.Int64 // declared length of the partly received frame
+
+	reservedBytesRead atomic.Int64 // received bytes of the frame that has a reservation; 0 if none has
 }
 
 // newConn wraps nc and registers it with the monitor; run serves it. It returns nil if the monitor is closed.
@@ -123,6 +126,8 @@ func newConn(s *shared, nc net.Conn, slot *ConnSlot, w *monitor) *conn {
 		local:   addrText(nc.LocalAddr()),
 		addr:    AddrPort(remote),
 		done:    make(chan struct{}),
+
+		drainBegan: make(chan struct{}),
 	}
 	c.capacity.L = &c.mu
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -261,7 +266,9 @@ func (c *conn) unref() {
 
 // drain makes the connection close as soon as the requests received so far are completed.
 func (c *conn) drain() {
-	c.draining.Store(true)
+	if !c.draining.Swap(true) {
+		close(c.drainBegan)
+	}
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0)) // if this fails, the socket is closed at the drain deadline
 }
 

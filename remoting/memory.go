@@ -89,6 +89,28 @@ func (m *memory) take(ctx context.Context, bytes int64) bool {
 	return m.wait(ctx, c, seen)
 }
 
+// enqueue requests bytes without a timeout. The caller waits for granted, or calls withdraw.
+func (m *memory) enqueue(bytes int64) *reservation {
+	c := &reservation{bytes: bytes, granted: make(chan struct{})}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.queue = append(m.queue, c)
+	m.grant()
+	return c
+}
+
+// withdraw removes c from the queue. It returns false if c has been granted.
+func (m *memory) withdraw(c *reservation) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := slices.Index(m.queue, c)
+	if at >= 0 {
+		m.queue = slices.Delete(m.queue, at, at+1)
+		m.grant()
+	}
+	return at >= 0
+}
+
 // wait waits until c is granted, or withdraws it. seen is the value of grants when the wait began.
 func (m *memory) wait(ctx context.Context, c *reservation, seen int) bool {
 	ticks := time.NewTicker(reserveTimeout)
@@ -107,14 +129,8 @@ func (m *memory) wait(ctx context.Context, c *reservation, seen int) bool {
 			m.mu.Unlock()
 			continue
 		}
-		defer m.mu.Unlock()
-		at := slices.Index(m.queue, c)
-		if at < 0 {
-			return true // the reservation was granted just as the wait ended
-		}
-		m.queue = slices.Delete(m.queue, at, at+1)
-		m.grant()
-		return false
+		m.mu.Unlock()
+		return !m.withdraw(c) // the reservation may have been granted just as the wait ended
 	}
 }
 
@@ -143,11 +159,16 @@ func (c *conn) addInFlight(bytes int64) {
 
 // memoryNeeded estimates a request's extra memory: the decoded body, plus a response as large as the largest so far for
 // its code. The response counts for at most half of the limit, so that it alone never excludes a request.
-func (r *route) memoryNeeded(req *protocol.Command, limit int64) int64 {
+// With TLS, a response's attachment is copied, so it counts too.
+func (r *route) memoryNeeded(req *protocol.Command, limit int64, isTLS bool) int64 {
 	if r == nil {
 		return 0
 	}
-	need := min(buildFactor*r.maxResponse.Load(), limit/2)
+	need := buildFactor * r.maxResponse.Load()
+	if isTLS {
+		need += r.maxCopied.Load()
+	}
+	need = min(need, limit/2)
 	if r.estimate != nil && len(req.Body) >= estimateFrom {
 		need += r.estimate(req)
 	}
@@ -187,10 +208,15 @@ func (c *conn) reserve(call *Call, bytes int64) bool {
 }
 
 // Backlogged reports whether the client has so much unread output that the server has stopped reading its requests.
-// A parked call reserves no memory, so it should then not respond with a large body that it holds on the heap.
+// That is also true of every client while unread output exceeds the memory budget by half. A parked call reserves no
+// memory, so it should then not respond with a large body that it holds on the heap.
 func (c *Call) Backlogged() bool {
 	conn, ok := c.peer.(*conn)
-	return ok && (conn.held.Load() > conn.limits.maxPending || conn.held.Load() > freeBytes && conn.memory.full())
+	if !ok {
+		return false
+	}
+	held, m := conn.held.Load(), &conn.memory
+	return held > conn.limits.maxPending || held > freeBytes && m.full() || m.used.Load()-m.limit > m.limit/2
 }
 
 // unreserved returns the bytes of the request that no memory reservation covers.

@@ -112,6 +112,9 @@ func (c *conn) overdue(now int64, l limits) string {
 			return "frame does not arrive"
 		}
 	}
+	if c.blocksOthers(now, l) {
+		return "a long frame is too slow while others wait for serverMaxLongFrameBytes"
+	}
 	return ""
 }
 

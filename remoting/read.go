@@ -31,12 +31,22 @@ const (
 
 // input is the read buffer: block.b[start:end] is received and not yet served.
 type input struct {
-	block      *block
-	start, end int
-	borrowed   bool  // a request still refers to the block, so it must not be overwritten or pooled
-	smallReads int   // number of consecutive small reads, used to shrink the buffer
-	began      int64 // coarse time at which the unfinished frame began; 0 if there is none
-	long       int64 // bytes of the block charged to serverMaxLongFrameBytes
+	block       *block
+	start, end  int
+	borrowed    bool  // a request still refers to the block, so it must not be overwritten or pooled
+	smallReads  int   // number of consecutive small reads, used to shrink the buffer
+	began       int64 // coarse time at which the unfinished frame began; 0 if there is none
+	long        int64 // bytes of the block charged to longFrames.growing
+	reserved    int64 // bytes reserved in longFrames.whole for the frame at the start of the block
+	reservedLen int   // length of that frame
+}
+
+// free returns the space for the next read. A reservation covers one frame, so the read ends with that frame.
+func (in *input) free() []byte {
+	if in.reserved > 0 {
+		return in.block.b[in.end:in.reservedLen]
+	}
+	return in.block.b[in.end:]
 }
 
 // readLoop reads until EOF, an error or a drain. It reports whether the peer has disconnected.
@@ -47,7 +57,7 @@ func (c *conn) readLoop() (peerClosed bool) {
 	}
 	c.call = newCall(c.ctx, c.mux, c, c)
 	defer c.dropInput()
-	for n, err := c.handshakeBytes, error(nil); ; n, err = c.read(in.block.b[in.end:]) {
+	for n, err := c.handshakeBytes, error(nil); ; n, err = c.read(in.free()) {
 		if n > 0 {
 			c.lastRead.Store(c.monitor.now.Load())
 			c.batch.readNs = c.monitor.sinceStart()
@@ -57,14 +67,13 @@ func (c *conn) readLoop() (peerClosed bool) {
 			if !served {
 				return false
 			}
+			c.call.req.Body, c.call.resp.Body = nil, nil // an idle connection must not keep a long frame in memory
 			c.flush()
 			c.endBatch()
 			if c.awaitCapacity() {
 				in.began = 0 // restart the frame timeout: the server caused the wait
 			}
-			in.resize(n, c.limits.maxFrame, c.longBytes.Load()+maxBurst < c.limits.maxLong/64)
-			if !c.reserveLongBuffer() {
-				c.rejectFrame(c.remote, "a large frame while serverMaxLongFrameBytes is exhausted")
+			if !c.fitInput(n) {
 				return false
 			}
 			c.trackPartialFrame()
@@ -78,21 +87,10 @@ func (c *conn) readLoop() (peerClosed bool) {
 	}
 }
 
-// reserveLongBuffer charges a read buffer above maxBatch to serverMaxLongFrameBytes and reports whether it fits.
-// Without this limit, many peers that send most of a long frame and then stall could exhaust the memory.
-func (c *conn) reserveLongBuffer() bool {
-	long := int64(max(len(c.in.block.b)-maxBatch, 0))
-	grown := long - c.in.long
-	if grown == 0 {
-		return true
-	}
-	c.in.long = long
-	return c.longBytes.Add(grown) <= c.limits.maxLong || grown < 0
-}
-
 // dropInput releases the read buffer.
 func (c *conn) dropInput() {
-	c.longBytes.Add(-c.in.long)
+	c.long.growing.Add(-c.in.long)
+	c.unreserveFrame()
 	c.flush() // a drain ends the loop with responses still unwritten
 	c.endBatch()
 	if !c.in.borrowed {
@@ -205,7 +203,7 @@ func (c *conn) serveFrame(frame []byte) bool {
 		call.finish(&protocol.Error{Code: protocol.GoAway, Remark: goAwayRemark})
 		return true
 	}
-	if need := call.route.memoryNeeded(&call.req, c.memory.limit); need > 0 && !c.reserve(call, need) {
+	if need := call.route.memoryNeeded(&call.req, c.memory.limit, c.wrapped); need > 0 && !c.reserve(call, need) {
 		return true
 	}
 	if call.route == nil || call.inline {
@@ -313,12 +311,12 @@ func growStack(i int) byte {
 	return room[i]
 }
 
-// resize prepares the buffer for the next read, after a read of n bytes. The buffer grows only when a read has filled
-// it, never by the length that a frame declares, and shrinks when less is needed. More frames per read mean fewer
+// nextSize returns the buffer size for the next read, after a read of n bytes. The buffer grows only when a read has
+// filled it, not by the length that a frame declares, and shrinks when less is needed. More frames per read mean fewer
 // system calls in both directions.
 //
 // If memory is spare, a full buffer grows to maxBurst, which saves a tenth of the CPU time with batches of 32 KiB.
-func (in *input) resize(n, maxFrame int, spare bool) {
+func (in *input) nextSize(n, maxFrame int, spare bool) int {
 	size, left := len(in.block.b), in.end-in.start
 	want := size
 	switch {
@@ -338,7 +336,12 @@ func (in *input) resize(n, maxFrame int, spare bool) {
 	if limit := classOf(maxFrame); classOf(want) > limit {
 		want = minBlock << limit
 	}
-	if want == size && !in.borrowed {
+	return want
+}
+
+// resize moves the unserved bytes to the start of a buffer of at least want bytes.
+func (in *input) resize(want int) {
+	if want == len(in.block.b) && !in.borrowed {
 		if in.start > 0 {
 			in.end = copy(in.block.b, in.block.b[in.start:in.end])
 			in.start = 0

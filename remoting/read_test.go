@@ -160,31 +160,6 @@ func TestAnAnnouncedLengthCostsNothingUntilItsBytesArrive(t *testing.T) {
 	require.Less(t, int64(after.HeapAlloc)-int64(before.HeapAlloc), int64(n*64<<10), "heap grown by %d connections", n)
 }
 
-func TestLongFramesShareALimit(t *testing.T) {
-	f := newFixture(t, func(_ *fixture, c *ServerConfig) { c.MaxLongFrameBytes = 8 << 20 }).start()
-	bystander := f.raw()
-	bystander.WriteFrame(request(codeEcho, 1, "", nil))
-	bystander.ReadFrame()
-	most := append(rawFrame(16<<20-4, 100, ""), make([]byte, 1<<20)...)
-	var waiting []*remotingtest.Raw
-	for range 20 { // clients that send 1 of 16 MiB and then stall
-		r := f.raw()
-		go func() { _, _ = r.Conn().Write(most) }() // the server may close the connection during the write
-		waiting = append(waiting, r)
-	}
-	testkit.Eventually(t, func() bool {
-		return f.server.counts.badFrames.Load() > 0 && f.server.longBytes.Load() <= 8<<20
-	}, "some are closed")
-	bystander.WriteFrame(request(codeEcho, 2, "", make([]byte, 40_000)))
-	require.Equal(t, int32(2), bystander.ReadFrame().Opaque)
-	for _, r := range waiting {
-		r.Close()
-	}
-	testkit.Eventually(t, func() bool { return f.server.longBytes.Load() == 0 && f.server.Connections() == 1 }, "all buffers are released")
-	bystander.WriteFrame(request(codeEcho, 3, "", make([]byte, 4<<20)))
-	require.Equal(t, int32(3), bystander.ReadFrame().Opaque)
-}
-
 func TestSlowFramesTimeOut(t *testing.T) {
 	f := newFixture(t, nil)
 	f.server.limits.sweep = 2 * time.Millisecond
@@ -403,28 +378,28 @@ func TestBuffersGrowAndShrinkWithTheirUse(t *testing.T) {
 	in := input{block: getBlock(minBlock)}
 	for range 20 { // full reads
 		in.start, in.end = len(in.block.b), len(in.block.b)
-		in.resize(len(in.block.b), protocol.MaxFrameBytes, false)
+		in.resize(in.nextSize(len(in.block.b), protocol.MaxFrameBytes, false))
 	}
 	require.Len(t, in.block.b, maxBatch)
 	for range 10 * shrinkAfter { // heartbeats
 		in.start, in.end = 100, 100
-		in.resize(100, protocol.MaxFrameBytes, false)
+		in.resize(in.nextSize(100, protocol.MaxFrameBytes, false))
 	}
 	require.Len(t, in.block.b, minBlock)
 	for len(in.block.b) < maxBlock { // one long frame
 		in.end = len(in.block.b)
-		in.resize(10, protocol.MaxFrameBytes, false)
+		in.resize(in.nextSize(10, protocol.MaxFrameBytes, false))
 	}
 	in.start, in.end = maxBlock, maxBlock
-	in.resize(10, protocol.MaxFrameBytes, false)
+	in.resize(in.nextSize(10, protocol.MaxFrameBytes, false))
 	require.Len(t, in.block.b, maxBatch)
 	for range 3 { // a burst, while memory is spare
 		in.start, in.end = len(in.block.b), len(in.block.b)
-		in.resize(len(in.block.b), protocol.MaxFrameBytes, true)
+		in.resize(in.nextSize(len(in.block.b), protocol.MaxFrameBytes, true))
 		require.Len(t, in.block.b, maxBurst)
 	}
 	in.start, in.end = maxBurst-1, maxBurst-1
-	in.resize(maxBurst-1, protocol.MaxFrameBytes, true)
+	in.resize(in.nextSize(maxBurst-1, protocol.MaxFrameBytes, true))
 	require.Len(t, in.block.b, maxBatch, "a connection that waits keeps no more than others")
 
 	for _, n := range []int{0, 1, minBlock, minBlock + 1, 3 * minBlock, maxBlock} {

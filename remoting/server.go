@@ -37,6 +37,7 @@ func NewServer(cfg ServerConfig, mux *Mux, log zerolog.Logger, hooks Hooks) *Ser
 		mux:    mux,
 		log:    log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 		limits: cfg.limits(),
+		long:   newLongFrames(cfg.MaxLongFrameBytes),
 		memory: memory{limit: cfg.MaxRequestMemoryBytes},
 		hooks: Hooks{
 			OnOpen: hooks.OnOpen, OnDrain: hooks.OnDrain, OnRetain: hooks.OnRetain,

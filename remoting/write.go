@@ -29,6 +29,11 @@ const (
 func (c *conn) deliver(call *Call) {
 	a := &call.resp
 	a.Serialize = c.limits.serialize
+	if c.wrapped && call.attachment != nil && call.route != nil {
+		if bytes := int64(call.bodyBytes()); bytes > max(freeBytes, call.route.maxCopied.Load()) {
+			call.route.maxCopied.Store(bytes)
+		}
+	}
 	switch err := c.queue(a, call.attachment, call.inline); {
 	case err == nil:
 		call.attachment = nil

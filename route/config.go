@@ -17,6 +17,7 @@ import (
 
 	"rocketd/certs"
 	"rocketd/conf"
+	"rocketd/internal/memlimit"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
@@ -91,6 +92,7 @@ func DefaultConfig() Config {
 // Load reads and validates a route's configuration file. It also fills the configuration structs in more.
 func Load(path string, more ...any) (Config, error) {
 	cfg := DefaultConfig()
+	cfg.MemoryBytes = memlimit.Fit(cfg.MemoryBytes, memlimit.RouteReadAhead)
 	if err := loadStrict(path, append(more, &cfg)...); err != nil {
 		return cfg, err
 	}

@@ -29,6 +29,10 @@ func TestContainerMemoryLimit(t *testing.T) {
 			"proc/self/cgroup":                           "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n1:name=systemd:/docker/1\n0::/docker/1\n",
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": "268435456\n",
 		}, 256 << 20},
+		"version 1, in a cgroup namespace": {map[string]string{
+			"proc/self/cgroup": "4:memory:/\n0::/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "268435456\n",
+		}, 256 << 20},
+		"version 2, outside the namespace's root": {map[string]string{"proc/self/cgroup": "0::/../exec\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 512 << 20},
 		"version 1, without a limit": {map[string]string{
 			"proc/self/cgroup": "4:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
 		}, 9223372036854771712},

@@ -55,6 +55,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		if namesrvConfig, err = embedNameServer(&cfg); err != nil {
 			return err
 		}
+		fitNameServer(&namesrvConfig.ServerConfig)
 	}
 	parts, err := p.assembleBroker(cfg, o.file)
 	if err != nil {
@@ -147,6 +148,7 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 		}
 	}
 	cfg = broker.DefaultConfig()
+	fitBroker(&cfg)
 	cfg.NamesrvAddr, cfg.RocketmqHome = os.Getenv("NAMESRV_ADDR"), os.Getenv("ROCKETMQ_HOME")
 	cfg.BrokerAddr = os.Getenv("BROKER_ADDR")
 	cfg.StorePathRootDir = filepath.Join(p.home, "store")
@@ -209,6 +211,7 @@ type brokerServer interface {
 func (p *process) newBroker(cfg broker.Config, file string, w *web.Server) (b brokerServer, err error) {
 	cfg.Serialize = p.serialize
 	p.fitOpenFiles(openFileLimit(), &cfg.MaxConnections, &cfg.MaxOpenQueueFiles)
+	p.logBrokerLimits(&cfg)
 	deps := broker.Deps{
 		Log: p.log, Host: p.brokerHost(&cfg), ConfigFile: file, Meaningless: javakeys.Meaningless(cfg), Metrics: w.Metrics(),
 		Listen: p.brokerListen(&cfg),

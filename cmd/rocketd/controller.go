@@ -27,6 +27,7 @@ func controllerCommand() *cobra.Command {
 		p := startProcess("controller", 100)
 		defer p.end(&err)
 		cfg := controller.DefaultConfig()
+		fitNameServer(&cfg.ServerConfig)
 		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p), p.applyTLS(&cfg.TLSConfig)); err != nil {
 			return err
 		}
@@ -64,6 +65,7 @@ func controllerCommand() *cobra.Command {
 
 func (p *process) newController(cfg controller.Config, w *web.Server) (*controller.Server, error) {
 	cfg.Serialize = p.serialize
+	logServerLimits(p.memoryLog("controller"), &cfg.ServerConfig)
 	c, err := controller.New(cfg, controller.Deps{Clock: clockwork.NewRealClock(), Log: p.log, Metrics: w.Metrics(), Listen: p.listenFor("the controller")})
 	if err == nil {
 		w.Add(c)

@@ -18,6 +18,7 @@ import (
 )
 
 func main() {
+	limitMemory()
 	root := rootCommand()
 	root.SetOut(os.Stdout)
 	root.SetArgs(proxyArgs(os.Args[1:]))

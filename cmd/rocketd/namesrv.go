@@ -28,6 +28,7 @@ func namesrvCommand() *cobra.Command {
 		p := startProcess("namesrv", 100)
 		defer p.end(&err)
 		cfg, embedded := namesrv.DefaultConfig(), controller.DefaultConfig()
+		fitNameServer(&cfg.ServerConfig, &embedded.ServerConfig)
 		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p, &embedded), p.applyTLS(&cfg.TLSConfig)); err != nil {
 			return err
 		}
@@ -79,6 +80,7 @@ func namesrvCommand() *cobra.Command {
 // any, are ready.
 func (p *process) startNameServer(g *run.Group, cfg namesrv.Config, w *web.Server, embedded *controller.Server) (*namesrv.Server, error) {
 	cfg.Serialize = p.serialize
+	logServerLimits(p.memoryLog("namesrv"), &cfg.ServerConfig)
 	n, err := namesrv.New(cfg, namesrv.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: p.log, Metrics: w.Metrics(),
 		Listen: p.listenFor("NameServer requests")})
 	if err != nil {

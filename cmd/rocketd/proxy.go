@@ -169,7 +169,7 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 		return errors.New("enableACL=true in rmq-proxy.json: set aclEnable in broker.conf, where it applies to all clients")
 	}
 	cfg.TLS, cfg.Door = b.Config().TLSConfig, b.Config().Door
-	if cfg.MaxConnections != proxy.DefaultConfig().MaxConnections || cfg.MaxConnectionsPerAddress != 0 || cfg.ProxyProtocolTrustedAddresses != "" {
+	if cfg.MaxConnections != defaultProxyConfig().MaxConnections || cfg.MaxConnectionsPerAddress != 0 || cfg.ProxyProtocolTrustedAddresses != "" {
 		p.warn("serverMaxConnections, serverMaxConnectionsPerAddress and proxyProtocolTrustedAddresses in rmq-proxy.json have no effect: set them in broker.conf")
 	}
 	if cfg.MetricsExporterType != web.Disable {
@@ -196,6 +196,7 @@ func (p *process) startProxy(g *run.Group, cfg *proxyConfig, deps proxy.Deps, w 
 		p.warn("tls.server.need.client.auth=require: the gRPC port does not request a client certificate, as in Apache RocketMQ")
 	}
 	deps.Clock, deps.Log = clockwork.NewRealClock(), p.log.With().Str("part", "proxy").Logger()
+	p.logProxyLimits(&cfg.Config)
 	server, err := proxy.New(cfg.Config, deps)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 	if o.proxyConfig != nil {
 		return o.proxyConfig, nil
 	}
-	file := &proxyConfig{Config: proxy.DefaultConfig()}
+	file := &proxyConfig{Config: defaultProxyConfig()}
 	named := readJavaOptions()[proxyConfigProperty] // also sets RMQ_PROXY_HOME and ROCKETMQ_HOME from Java properties
 	path := cmp.Or(o.proxyFile, named, proxy.FindConfig(os.Getenv("RMQ_PROXY_HOME"), home, os.Getenv("ROCKETMQ_HOME")))
 	if path == "" {

@@ -21,6 +21,7 @@ import (
 
 	"rocketd/access"
 	"rocketd/internal/clientrelay"
+	"rocketd/internal/memlimit"
 	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -92,6 +93,9 @@ func New(cfg Config) *Server {
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	server := remoting.DefaultServerConfig()
 	server.Door = cfg.Limiter
+	server.MaxLongFrameBytes = memlimit.Fit(server.MaxLongFrameBytes, memlimit.LongFrames)
+	server.MaxRequestMemoryBytes = memlimit.Fit(server.MaxRequestMemoryBytes, memlimit.Requests)
+	server.MaxPendingBytes = memlimit.Fit(server.MaxPendingBytes, memlimit.PendingBytes)
 	s.server = remoting.NewServer(server, s.requests(), cfg.Log, remoting.Hooks{OnOpen: s.open, OnClose: s.close, OnDrain: s.beginDrain})
 	return s
 }

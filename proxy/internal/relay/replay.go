@@ -14,6 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/memlimit"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -63,7 +64,7 @@ func (se *session) saveHeartbeats(heartbeats map[string]*request) {
 	se.mu.Lock()
 	defer se.mu.Unlock()
 	total := se.server.savedBytes.Add(size - se.savedBytes)
-	if tooLarge := size > 0 && (size > maxSavedBytesPerClient || total > maxSavedBytes); tooLarge || se.ctx.Err() != nil {
+	if tooLarge := size > 0 && (size > maxSavedBytesPerClient || total > memlimit.Fit[int64](maxSavedBytes, memlimit.SavedHeartbeats)); tooLarge || se.ctx.Err() != nil {
 		se.server.savedBytes.Add(-size)
 		size, heartbeats = 0, nil
 		if tooLarge {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"rocketd/certs"
+	"rocketd/internal/memlimit"
 	"rocketd/remoting"
 )
 
@@ -39,6 +40,10 @@ func (h *handshaker) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInf
 	slot, err := h.cfg.Limiter.Acquire(nc)
 	if err != nil {
 		return nil, nil, h.logRejection(nc.RemoteAddr().String(), err)
+	}
+	if tcp, ok := nc.(*net.TCPConn); ok && memlimit.SocketBufferBytes() > 0 {
+		_ = tcp.SetReadBuffer(int(memlimit.SocketBufferBytes())) // best effort: the default size works too
+		_ = tcp.SetWriteBuffer(int(memlimit.SocketBufferBytes()))
 	}
 	stream, security, err := h.negotiate(nc, slot)
 	if errors.Is(err, ErrRemotingClient) && h.cfg.OnRemoting != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 	grpcproto "google.golang.org/grpc/encoding/proto"
@@ -34,6 +35,10 @@ type Config struct {
 	Clock           clockwork.Clock
 	Log             zerolog.Logger
 
+	// LimitLargeRequests makes large unary requests wait for memory. Each that waits holds up to StreamWindowBytes.
+	LimitLargeRequests bool
+	StreamWindowBytes  int64
+
 	// OnRemoting takes over the connection of a remoting client and its slot, or returns the reason to close it.
 	OnRemoting func(nc net.Conn, slot *remoting.ConnSlot, isTLS bool) error
 }
@@ -43,12 +48,16 @@ type Transport struct {
 	cfg     Config
 	budget  budget
 	tracker connTracker
+	large   *largeRequests // nil unless LimitLargeRequests is set
 }
 
 // New returns a Transport. Pass its ServerOptions to grpc.NewServer, and call Run.
 func New(cfg Config) *Transport {
 	t := &Transport{cfg: cfg, budget: budget{limit: cfg.MaxUnreadBytes, clock: cfg.Clock}}
 	t.tracker.open = map[syscall.RawConn]*Conn{}
+	if cfg.LimitLargeRequests {
+		t.large = &largeRequests{cfg: &t.cfg, memory: semaphore.NewWeighted(cfg.MaxUnreadBytes)}
+	}
 	return t
 }
 
@@ -76,11 +85,16 @@ func ConnOf(ctx context.Context) *Conn {
 
 // Register registers a service so that its unary requests are counted while they arrive. An interceptor cannot do
 // that, because it runs only when the request is complete.
-func Register(server *grpc.Server, service grpc.ServiceDesc, impl any) {
+func (t *Transport) Register(server *grpc.Server, service grpc.ServiceDesc, impl any) {
 	service.Methods = slices.Clone(service.Methods)
 	for i, method := range service.Methods {
 		service.Methods[i].Handler = func(impl any, ctx context.Context, read func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
 			growStack(0)
+			if stream, ok := grpc.ServerTransportStreamFromContext(ctx).(rawStream); ok && t.large != nil {
+				r := &largeRequest{largeRequests: t.large, stream: stream}
+				defer r.release()
+				return method.Handler(impl, ctx, func(req any) error { return r.read(ctx, read, req) }, next)
+			}
 			return method.Handler(impl, ctx, func(req any) error { return ConnOf(ctx).incoming.await(read, req) }, next)
 		}
 	}

@@ -39,7 +39,7 @@ type testServer struct {
 	conns   chan *Conn // of each unary call that reached the handler
 }
 
-func startServer(t *testing.T, tlsMode string, maxConnections int32) *testServer {
+func startServer(t *testing.T, tlsMode string, maxConnections int32, changes ...func(*Config)) *testServer {
 	s := &testServer{t: t, clock: clockwork.NewFakeClock(), evicted: make(chan string, 16), conns: make(chan *Conn, 16)}
 	tlsConfig, limits := certs.DefaultTLSConfig(), remoting.DefaultServerConfig()
 	tlsConfig.TLSServerMode, limits.MaxConnections = tlsMode, maxConnections
@@ -52,13 +52,16 @@ func startServer(t *testing.T, tlsMode string, maxConnections int32) *testServer
 		cfg.TLS = tlsConfig.ServerOf(nil, zerolog.Nop(), "h2")
 		cfg.TLS.Only = tlsMode == certs.Enforcing
 	}
+	for _, change := range changes {
+		change(&cfg)
+	}
 	s.Transport = New(cfg)
 	server := grpc.NewServer(append(s.ServerOptions(),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			s.conns <- ConnOf(ctx)
 			return handler(ctx, req)
 		}))...)
-	Register(server, healthpb.Health_ServiceDesc, health.NewServer())
+	s.Register(server, healthpb.Health_ServiceDesc, health.NewServer())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s.addr = l.Addr().String()
