@@ -17,6 +17,7 @@ import (
 
 	"rocketd/certs"
 	"rocketd/conf"
+	"rocketd/internal/memlimit"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
@@ -97,6 +98,7 @@ func Load(path string, more ...any) (Config, error) {
 			override, more = f, more[:n-1:n-1]
 		}
 	}
+	cfg.MemoryBytes = memlimit.Fit(cfg.MemoryBytes, memlimit.RouteReadAhead)
 	if err := loadStrict(path, append(more, &cfg)...); err != nil {
 		return cfg, err
 	}

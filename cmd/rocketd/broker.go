@@ -71,6 +71,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		if namesrvConfig, err = embedNameServer(&cfg); err != nil {
 			return err
 		}
+		fitNameServer(&namesrvConfig.ServerConfig)
 		if o.ephemeral {
 			namesrvConfig.KVConfigPath = filepath.Join(p.home, "namesrv", "kvConfig.json")
 		}
@@ -177,6 +178,8 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 	cfg = broker.DefaultConfig()
 	cfg.StorePathRootDir = filepath.Join(p.home, "store")
 	o.sources.mark("", &cfg)
+	fitBroker(&cfg)
+	o.sources.mark(memorySource, &cfg)
 	for variable, value := range map[string]*string{"NAMESRV_ADDR": &cfg.NamesrvAddr, "ROCKETMQ_HOME": &cfg.RocketmqHome, "BROKER_ADDR": &cfg.BrokerAddr} {
 		*value = os.Getenv(variable)
 		o.sources.mark(variable, &cfg)
@@ -246,6 +249,7 @@ type brokerServer interface {
 func (p *process) newBroker(cfg broker.Config, file string, w *web.Server) (b brokerServer, err error) {
 	cfg.Serialize = p.serialize
 	p.fitOpenFiles(openFileLimit(), &cfg.MaxConnections, &cfg.MaxOpenQueueFiles)
+	p.logBrokerLimits(&cfg)
 	deps := broker.Deps{
 		Log: p.log, Host: p.brokerHost(&cfg), ConfigFile: file, Meaningless: javakeys.Meaningless(cfg), Metrics: w.Metrics(),
 		Listen: p.brokerListen(&cfg),

@@ -101,6 +101,7 @@ func (o *options) load(cfg any, p *process, more ...any) error {
 	o.sources.mark(o.file, targets...)
 	variables, err := applyEnvironment(targets...)
 	o.sources.markVariables(variables, targets...)
+	settings.RecordVariables(variables)
 	return errors.Join(fileErr, err, checkEnvironment(p.warn, targets...))
 }
 

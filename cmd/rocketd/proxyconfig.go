@@ -33,10 +33,11 @@ func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 	if o.proxyConfig != nil {
 		return o.proxyConfig, nil
 	}
-	file := &proxyConfig{Config: proxy.DefaultConfig()}
+	file := &proxyConfig{Config: defaultProxyConfig()}
 	named := readJavaOptions()[proxyConfigProperty] // also sets RMQ_PROXY_HOME and ROCKETMQ_HOME from Java properties
 	path := cmp.Or(o.proxyFile, named, proxy.FindConfig(os.Getenv("RMQ_PROXY_HOME"), home, os.Getenv("ROCKETMQ_HOME")))
-	file.sources.mark("", &file.Config)
+	file.sources.mark("", proxy.DefaultConfig())
+	file.sources.mark(memorySource, &file.Config)
 	if path != "" {
 		var err error
 		if file.report, err = file.LoadFile(path); err != nil {

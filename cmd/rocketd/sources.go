@@ -10,8 +10,10 @@ import (
 	"rocketd/internal/settings"
 )
 
-// javaSource is the source of the values that Java properties set, directly or through tls.config.file.
-const javaSource = "JAVA_OPT, JAVA_OPT_EXT or the TLS properties file"
+const (
+	javaSource   = "JAVA_OPT, JAVA_OPT_EXT or the TLS properties file"
+	memorySource = "the available memory"
+)
 
 // sources follows a configuration while it is loaded. The zero value is ready to use.
 type sources struct {

@@ -28,7 +28,8 @@ func TestKeysFromTheEnvironment(t *testing.T) {
 	file := o.write("broker.conf", "brokerName=from-file", "fileReservedTime=96")
 	secret := o.write("secret", "prometheus:top-secret\r")
 	o.Env = append(o.Env, "ROCKETD_BROKER_NAME=from-environment", "ROCKETD_METRICS_CREDENTIALS_FILE="+secret, "ROCKETD_CONSOLE_USERS_FILE=/users",
-		"ROCKETD_TLS_SERVER_MODE=disabled", "ROCKETD_MAX_KV_CONFIG_BYTES=2000000", "ROCKETD_GRPC_SERVER_PORT=9081", "ROCKETD_BROKER_ID=", "ROCKETD_FLUSH_DISK_TYP=SYNC_FLUSH",
+		"ROCKETD_TLS_SERVER_MODE=disabled", "ROCKETD_MAX_KV_CONFIG_BYTES=2000000", "ROCKETD_GRPC_SERVER_PORT=9081", "ROCKETD_BROKER_ID=",
+		"ROCKETD_MAX_MESSAGE_SIZE=1000000", "ROCKETD_FLUSH_DISK_TYP=SYNC_FLUSH",
 		// Kubernetes injects these for the Services rocketd and rocketd-listen.
 		"ROCKETD_PORT=tcp://10.96.0.7:9876", "ROCKETD_SERVICE_HOST=10.96.0.7", "ROCKETD_LISTEN_PORT=tcp://10.96.0.8:80", "ROCKETD_LISTEN_PORT_80_TCP_PORT=80", "ROCKETD_LISTEN_SERVICE_PORT=80")
 	out := o.print("mqbroker", "-c", file, "-n", "localhost:9876")
@@ -48,6 +49,9 @@ func TestKeysFromTheEnvironment(t *testing.T) {
 	metrics, err := exec.Command("curl", "-fsS", "-u", "prometheus:top-secret", "http://127.0.0.1:5557/metrics").CombinedOutput()
 	require.NoError(t, err, "%s", metrics)
 	require.Contains(t, string(metrics), "from-environment")
+	update, err := o.Command("mqadmin", "updateBrokerConfig", "-b", "127.0.0.1:10911", "-k", "maxMessageSize", "-v", "2000000").CombinedOutput()
+	require.NoError(t, err)
+	require.Contains(t, string(update), "lost at the next restart: the environment variable ROCKETD_MAX_MESSAGE_SIZE overrides")
 }
 
 func TestInvalidVariablesStopTheStart(t *testing.T) {
