@@ -309,3 +309,22 @@ func TestDrainSurvivesAFailover(t *testing.T) {
 		c.fails(drainQuickly+"--ignoreTopic T", "gave up")
 	})
 }
+
+// A group that was offline since the topic was extended to this Broker has neither a configuration nor a commit here.
+func TestDrainWaitsForAGroupThatHasOnlyReadOnOtherBrokers(t *testing.T) {
+	withDrainCluster(t, func(t *testing.T, c *drainCluster) {
+		c.succeeds("updateTopic -b 10.0.0.8:10911 -t Extended -r 1 -w 1 --strict")
+		for _, req := range []*protocol.Command{
+			remotingtest.Request(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"nightly"}`),
+			remotingtest.Request(protocol.UpdateConsumerOffset, "consumerGroup=nightly topic=Extended queueId=0 commitOffset=0", ""),
+		} {
+			resp, err := c.b.Handle(t.Context(), c.peer, req)
+			require.NoError(t, err)
+			require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		}
+		c.succeeds("updateTopic -b 10.0.0.1:10911 -t Extended -r 1 -w 1 --strict")
+		require.Equal(t, protocol.Success, c.sendCode("Extended"))
+		c.commit("live", "Extended", 1)
+		c.remains("", "unconsumed Extended nightly 1")
+	})
+}

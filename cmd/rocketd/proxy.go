@@ -107,6 +107,12 @@ func (o *options) serveCluster(args []string) (err error) {
 		return err
 	}
 	cfg.sources.markVariables(variables, &cfg.Config)
+	if inherited := os.Getenv("NAMESRV_ADDR"); inherited != "" && variables["namesrvAddr"] == "" {
+		cfg.NamesrvAddr = inherited
+		cfg.sources.mark("NAMESRV_ADDR", &cfg.Config)
+	}
+	cfg.NamesrvAddr = cmp.Or(o.namesrvAddr, cfg.NamesrvAddr)
+	cfg.sources.mark("the option -n", &cfg.Config)
 	if o.sources = cfg.sources; o.print(&cfg.Config) {
 		return nil
 	}
@@ -118,11 +124,7 @@ func (o *options) serveCluster(args []string) (err error) {
 	}
 	tlsConfig.KeepTLS(p.log)
 	cfg.TLS = tlsConfig
-	inherited := os.Getenv("NAMESRV_ADDR")
-	if variables["namesrvAddr"] != "" {
-		inherited = ""
-	}
-	nameServers := strings.FieldsFunc(cmp.Or(o.namesrvAddr, inherited, cfg.NamesrvAddr), func(r rune) bool { return r == ';' })
+	nameServers := strings.FieldsFunc(cfg.NamesrvAddr, func(r rune) bool { return r == ';' })
 	if len(nameServers) == 0 {
 		return errors.New("a Proxy in cluster mode needs a NameServer address: mqproxy -n localhost:9876. To run a Broker in the same process: mqproxy -pm local")
 	}

@@ -45,6 +45,8 @@ func TestKeysFromTheEnvironment(t *testing.T) {
 	require.Contains(t, o.print("mqnamesrv"), "# from ROCKETD_MAX_KV_CONFIG_BYTES\nmaxKvConfigBytes=2000000\n")
 	require.Contains(t, o.print("mqproxy"), "# from ROCKETD_GRPC_SERVER_PORT\ngrpcServerPort=9081\n")
 
+	require.Contains(t, o.print("mqproxy", "-n", "localhost:9876"), "# from the option -n\nnamesrvAddr=localhost")
+
 	await(t, o.start("mqbroker", "-c", file))
 	metrics, err := exec.Command("curl", "-fsS", "-u", "prometheus:top-secret", "http://127.0.0.1:5557/metrics").CombinedOutput()
 	require.NoError(t, err, "%s", metrics)

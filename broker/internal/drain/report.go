@@ -107,7 +107,8 @@ func (c *count) add(kind, topic, group string, n int64) {
 	c.entries[key] += n
 }
 
-// findGroups fills groupsOf. It omits deleted groups, which may have left their offsets.
+// findGroups fills groupsOf. It omits deleted groups, which may have left their offsets, but not a group that reads a topic on
+// other Brokers and has never connected to this one.
 func (c *count) findGroups() {
 	c.groupsOf = map[string][]string{}
 	add := func(group string, topics ...string) {
@@ -123,6 +124,12 @@ func (c *count) findGroups() {
 	}
 	for _, p := range c.Offsets.Progress() { // it includes groups that only have start offsets
 		add(p.Group, p.Topic)
+		for id := range p.Committed {
+			if _, awaited := c.Offsets.Beginning(p.Group, p.Topic, id); awaited {
+				c.groupsOf[p.Topic] = append(c.groupsOf[p.Topic], p.Group)
+				break
+			}
+		}
 	}
 	for _, topic := range c.Store.Topics() {
 		for _, name := range c.Offsets.GroupsOf(topic) {

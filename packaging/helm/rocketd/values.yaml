@@ -89,3 +89,4 @@ networkPolicy: true # only this release's Brokers may reach the replication and 
 scaling:
   joinSeconds: 65 # how long a new replica group is read-only, so that consumers find it before producers do
   drainSeconds: 240 # how long an upgrade waits for the drain of a removed group. Keep it below Helm's --timeout
+  drainOptions: "" # of mqadmin drainBroker, such as --abandonDeadLetters

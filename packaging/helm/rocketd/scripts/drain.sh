@@ -4,5 +4,6 @@
 listed=$(mqadmin clusterList -c "$CLUSTER" | grep -E " $RELEASE-[a-z0-9-]+\.$DOMAIN:" | awk '{print $2}' | sort -u)
 for group in $(echo "${REMOVED:-} $listed" | tr ' ' '\n' | sort -u); do
 	case " $WANTED " in *" $group "*) continue ;; esac
-	mqadmin --strict drainBroker -b "$group" --timeout "${DRAIN_SECONDS}s"
+	set -f # DRAIN_OPTIONS is split into words, but is no pattern
+	mqadmin drainBroker -b "$group" --timeout "${DRAIN_SECONDS}s" $DRAIN_OPTIONS
 done

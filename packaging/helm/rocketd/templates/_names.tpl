@@ -28,6 +28,8 @@ rocketd/group: {{ index . 2 | quote }}
 
 {{- define "rocketd.authSecret" }}{{ .Values.auth.existingSecret | default (printf "%s-auth" .Release.Name) }}{{ end }}
 
+{{- define "rocketd.onePod" }}{{ not (or .Values.nameserver.replicas .Values.proxy.replicas) }}{{ end }}
+
 {{/* The settings that cannot change in a rolling update, as annotations of a Broker's StatefulSet. */}}
 {{- define "rocketd.fixed" -}}
 rocketd/clusterName: {{ .Values.clusterName | quote }}

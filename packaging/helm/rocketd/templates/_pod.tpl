@@ -138,19 +138,3 @@ spec:
     storageClassName: {{ quote . }}
     {{- end }}
 {{- end }}
-
-{{/* The volume with the declared resources and their users' passwords. */}}
-{{- define "rocketd.resourcesVolume" -}}
-- name: resources
-  projected:
-    sources:
-      - configMap: {name: {{ .Release.Name }}-resources}
-      {{- if .Values.users }}
-      - secret:
-          name: {{ .Values.auth.usersSecret | quote }}
-          items:
-            {{- range .Values.users }}
-            - {key: {{ quote .name }}, path: {{ printf "users/%s" .name | quote }}}
-            {{- end }}
-      {{- end }}
-{{- end }}

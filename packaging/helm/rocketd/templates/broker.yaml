@@ -9,9 +9,7 @@
 {{- $_ := merge $keys (dict "authenticationEnabled" true "authorizationEnabled" true "innerLinkMode" "enforcing") }}
 {{- if $v.nameserver.replicas }}{{ $_ = set $keys "consoleBrokers" "*" }}{{ end }}
 {{- end }}
-{{- if not $v.nameserver.replicas }}
-{{- $_ := merge $keys (dict "namesrvAddr" "127.0.0.1:9876" "resourcesFile" "/etc/rocketd/resources/resources.yaml") }}
-{{- end }}
+{{- if not $v.nameserver.replicas }}{{ $_ := set $keys "namesrvAddr" "127.0.0.1:9876" }}{{ end }}
 {{- if gt (int $group.replicas) 1 }}
 {{- $voters := list }}
 {{- range until (int $group.replicas) }}
@@ -52,11 +50,9 @@ containers:
       - {name: data, mountPath: /home/rocketmq/store, subPath: store}
       {{- if $standalone }}
       - {name: data, mountPath: /home/rocketmq/namesrv, subPath: namesrv}
-      - {name: resources, mountPath: /etc/rocketd/resources}
       {{- end }}
 volumes:
   - {name: conf, configMap: {name: {{ $root.Release.Name }}-{{ $group.name }}}}
-  {{- if $standalone }}{{ include "rocketd.resourcesVolume" $root | nindent 2 }}{{ end }}
 {{- end }}
 
 {{- range $group := .Values.broker.groups }}
@@ -78,6 +74,7 @@ metadata:
   name: {{ $name }}
   labels: {{- $selector | nindent 4 }}
   annotations:
+    rocketd/onePod: {{ include "rocketd.onePod" $ | quote }}
     {{- include "rocketd.fixed" $ | nindent 4 }}
 spec:
   serviceName: {{ $name }}

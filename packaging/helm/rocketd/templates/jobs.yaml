@@ -38,13 +38,20 @@ containers:
     {{- if index . 5 }}
     volumeMounts:
       - {name: resources, mountPath: /etc/rocketd/resources}
-volumes: {{- include "rocketd.resourcesVolume" $root | nindent 2 }}
+      {{- if $root.Values.users }}
+      - {name: users, mountPath: /etc/rocketd/users}
+      {{- end }}
+volumes:
+  - {name: resources, configMap: {name: {{ $root.Release.Name }}-resources}}
+  {{- if $root.Values.users }}
+  - {name: users, secret: {secretName: {{ quote $root.Values.auth.usersSecret }}}}
+  {{- end }}
     {{- end }}
 {{- end }}
 
 {{- $users := list }}
 {{- range .Values.users }}
-{{- $users = append $users (merge (dict "passwordFile" (printf "/etc/rocketd/resources/users/%s" .name)) .) }}
+{{- $users = append $users (merge (dict "passwordFile" (printf "/etc/rocketd/users/%s" .name)) .) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -65,14 +72,16 @@ data:
 {{- if not (has $name $wanted) }}{{ $removed = append $removed $name }}{{ end }}
 {{- end }}
 
-{{- $apply := dict "GROUP_COUNT" (len $wanted) "ADDED" (join " " $added) "JOIN_SECONDS" (int .Values.scaling.joinSeconds) }}
-{{- include "rocketd.job" (list . "apply" "post-install,post-upgrade" "apply" $apply true) }}
+{{- /* A rollback runs the Jobs as they were rendered for the earlier revision, which could not know what it adds or removes. */}}
+{{- $apply := dict "WANTED" (join " " $wanted) "JOIN_SECONDS" (int .Values.scaling.joinSeconds) }}
+{{- include "rocketd.job" (list . "apply" "post-install,post-upgrade" "apply" (merge (dict "ADDED" (join " " $added)) $apply) true) }}
+{{- include "rocketd.job" (list . "apply-for-rollback" "post-rollback" "apply" $apply true) }}
 
-{{- if .Values.nameserver.replicas }}
-{{- $drain := dict "RELEASE" .Release.Name "DOMAIN" (include "rocketd.domain" .) "WANTED" (join " " $wanted) "DRAIN_SECONDS" (int .Values.scaling.drainSeconds) }}
+{{- $drain := dict "RELEASE" .Release.Name "DOMAIN" (include "rocketd.domain" .) "WANTED" (join " " $wanted) "DRAIN_SECONDS" (int .Values.scaling.drainSeconds)
+  "DRAIN_OPTIONS" .Values.scaling.drainOptions }}
+{{- if .Values.nameserver.replicas }}{{/* validate.yaml rejects an upgrade from several groups to one pod */}}
 {{- include "rocketd.job" (list . "drain" "pre-upgrade" "drain" (merge (dict "REMOVED" (join " " $removed)) $drain) false) }}
-{{- /* A rollback runs the Job as it was rendered for the earlier revision, which could not know the groups to remove. */}}
-{{- include "rocketd.job" (list . "drain-for-rollback" "pre-rollback" "drain" $drain false) }}
 {{- end }}
+{{- include "rocketd.job" (list . "drain-for-rollback" "pre-rollback" "drain" $drain false) }}
 
 {{- include "rocketd.job" (list . "test" "test" "test" (dict "PROXY" (printf "%s-proxy.%s" .Release.Name (include "rocketd.domain" .))) false) }}

@@ -68,11 +68,15 @@
 {{- $kept = true }}
 {{- $annotations := . }}
 {{- range $key, $value := include "rocketd.fixed" $ | fromYaml }}
-{{- if and (ne (get $annotations $key) $value) (or $v.nameserver.replicas $v.proxy.replicas (eq $key "rocketd/clusterName")) }}
-{{- fail (printf "%s cannot change in a rolling update, because old and new pods would reject each other; run helm uninstall, which keeps the volumes, and install again" (trimPrefix "rocketd/" $key)) }}
+{{- $securesOnePod := and (eq $value "true") (eq (get $annotations "rocketd/onePod") "true") (eq (include "rocketd.onePod" $) "true") }}
+{{- if and (ne (get $annotations $key) $value) (not $securesOnePod) }}
+{{- fail (printf "%s differs from the installed release; were the values of the last upgrade left out? To change it, run helm uninstall, which keeps the volumes, and install again" (trimPrefix "rocketd/" $key)) }}
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- if and (gt (len $installed) 1) (not $v.nameserver.replicas) }}
+{{- fail "the installed release has several replica groups, but these values describe one pod; were the values of the last upgrade left out? Otherwise remove the other groups first" }}
 {{- end }}
 {{- if and $installed (not $kept) }}
 {{- fail (printf "broker.groups has none of the installed groups (%s), so their messages could not be drained; add the new groups first, and remove the old ones in a second upgrade" (keys $installed | sortAlpha | join ", ")) }}
