@@ -99,12 +99,20 @@ func (b *Broker) consumerConnection(_ context.Context, c *remoting.Call, req *pr
 	return nil, c.SetJSONBody(body)
 }
 
+// connectionsOf lists a relayed connection only if its client has no other, which tools would take for a duplicate client ID.
 func connectionsOf(clients []session.Client) []protocol.Connection {
-	connections := make([]protocol.Connection, len(clients))
-	for i, client := range clients {
-		connections[i] = protocol.Connection{
-			ClientAddr: client.Peer.RemoteAddr(), ClientID: client.ClientID, Language: client.Language, Version: client.Version,
+	connections, listed := make([]protocol.Connection, 0, len(clients)), map[string]bool{}
+	for _, client := range clients {
+		listed[client.ClientID] = listed[client.ClientID] || !client.Relayed
+	}
+	for _, client := range clients {
+		if client.Relayed && listed[client.ClientID] {
+			continue
 		}
+		listed[client.ClientID] = true
+		connections = append(connections, protocol.Connection{
+			ClientAddr: client.Peer.RemoteAddr(), ClientID: client.ClientID, Language: client.Language, Version: client.Version,
+		})
 	}
 	return connections
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -234,6 +235,31 @@ func TestAStoppingMasterRelaysForShutdownRelayMillis(t *testing.T) {
 		began = time.Now()
 		slave.stop()
 		require.Less(t, time.Since(began), time.Second, "no client has its address as the master's")
+	})
+}
+
+func TestAStoppedSlaveDelaysSendsOnlyBriefly(t *testing.T) {
+	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, _ func(int64)) {
+		finish := g.traffic(g.members[0], time.Second)
+		time.Sleep(time.Second)
+		g.members[2].stop()
+		time.Sleep(3 * time.Second)
+		finish()
+	})
+}
+
+// doctor would report two connections with one client ID as a critical fault.
+func TestAConsumerThatHasFoundTheMasterIsListedOnce(t *testing.T) {
+	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, _ func(int64)) {
+		g.master("<one>")
+		relayed, direct := g.staleClient(g.members[1], nil), g.staleClient(g.members[0], nil)
+		listed := func() string { return string(direct.call(protocol.GetConsumerConnectionList, "consumerGroup=G", "").Body) }
+		relayed.join("mover", "G")
+		require.Len(t, messagesIn(t, relayed.pull(0)), 1)
+		require.Equal(t, 1, strings.Count(listed(), "mover"))
+		direct.join("mover", "G")
+		require.Equal(t, 1, strings.Count(listed(), "mover"))
+		require.Contains(t, listed(), direct.conn.LocalAddr())
 	})
 }
 

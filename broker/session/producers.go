@@ -29,6 +29,9 @@ type Client struct {
 	// User, Origin and Exempt are the ACL identity of the last heartbeat's sender, copied from remoting.Call.
 	User, Origin string
 	Exempt       bool
+
+	// Relayed marks a slave's connection for a client with an outdated topic route. The client may have others too.
+	Relayed bool
 }
 
 // Producers is the registry of connected producers, by group.

@@ -65,6 +65,9 @@ func (g *GroupInfo) warnings(nowMs int64) (texts [2]string) {
 func (g *GroupInfo) duplicateClientID() (older, newer Client, found bool) {
 	latest := make(map[string]Client, len(g.members))
 	for _, c := range g.members {
+		if c.Relayed {
+			continue
+		}
 		other, ok := latest[c.ClientID]
 		if !ok || c.LastSeenMs > other.LastSeenMs {
 			latest[c.ClientID] = c

@@ -12,6 +12,7 @@ import (
 
 	"rocketd/broker/filter"
 	"rocketd/broker/session"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -98,9 +99,10 @@ func checkHeartbeat(heartbeat *protocol.Heartbeat) error {
 }
 
 func (m *Manager) clientOf(c *remoting.Call, clientID string) session.Client {
+	_, relayed := c.Request().Field(clientrelay.RelayedForField)
 	return session.Client{
 		Peer: c.Peer(), ClientID: clientID, LastSeenMs: m.nowMs(), User: c.User(), Origin: c.Origin(), Exempt: c.Exempt(),
-		Language: c.Request().Language, Version: c.Request().Version,
+		Language: c.Request().Language, Version: c.Request().Version, Relayed: relayed,
 	}
 }
 

@@ -16,6 +16,10 @@ import (
 // Counting checks instead of time keeps a master that was paused from evicting its slaves.
 const maxLaggingChecks = 20
 
+// maxDisconnectedChecks replaces maxLaggingChecks for a slave whose connection has closed, as when it stops, provided that the
+// other members can acknowledge sends. These wait meanwhile.
+const maxDisconnectedChecks = 3
+
 // replicaProgress is what the master currently knows about one replica.
 type replicaProgress struct {
 	offset         int64 // how far the replica has fsynced the commit log; -1 if not connected
@@ -41,10 +45,14 @@ type syncStateSet struct {
 
 	unconfirmed   []store.Arrival          // the messages above confirmOffset
 	laggingChecks map[election.Replica]int // consecutive checks in which a replica had not caught up
+	// disconnectedChecks counts the consecutive checks in which a member was not connected. It has no entry for one that has
+	// not connected in this epoch.
+	disconnectedChecks map[election.Replica]int
+	inSyncReplicas     int // as of the last call of advance
 }
 
 func newSyncStateSet(master election.Replica, members []election.Replica) *syncStateSet {
-	s := &syncStateSet{master: master, confirmOffset: -1, laggingChecks: map[election.Replica]int{}}
+	s := &syncStateSet{master: master, confirmOffset: -1, laggingChecks: map[election.Replica]int{}, disconnectedChecks: map[election.Replica]int{}}
 	s.commit(members)
 	return s
 }
@@ -79,6 +87,7 @@ func (s *syncStateSet) hold(a store.Arrival) bool {
 // advance recomputes confirmOffset and ackOffset. It returns whether the former grew, and the newly confirmed messages.
 func (s *syncStateSet) advance(offsetOf func(election.Replica) int64, inSyncReplicas int) (grown bool, confirmed []store.Arrival) {
 	lowest := offsetOf(s.master)
+	s.inSyncReplicas = inSyncReplicas
 	for _, r := range s.required {
 		lowest = min(lowest, offsetOf(r))
 	}
@@ -105,10 +114,19 @@ func (s *syncStateSet) advance(offsetOf func(election.Replica) int64, inSyncRepl
 // that have caught up. A replica has caught up if it has reached target, the master's max offset at the previous check.
 // lagging reports whether any member is behind.
 func (s *syncStateSet) check(current, connected []election.Replica, target int64, progress func(election.Replica) replicaProgress) (next []election.Replica, lagging bool) {
+	present := 0
+	for _, r := range current {
+		if progress(r).offset >= 0 {
+			present++
+			s.disconnectedChecks[r] = 0
+		} else if _, known := s.disconnectedChecks[r]; known {
+			s.disconnectedChecks[r]++
+		}
+	}
 	for _, r := range current {
 		p := progress(r)
 		switch {
-		case s.lostData(r, p):
+		case s.lostData(r, p), s.disconnectedChecks[r] >= maxDisconnectedChecks && present >= max(2, s.inSyncReplicas):
 			s.laggingChecks[r] = maxLaggingChecks
 		case p.offset >= target:
 			s.laggingChecks[r] = 0
