@@ -36,6 +36,9 @@ var (
 	injectedPort = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
+// otherVariable matches the variables that are not keys: the image's log switch, and those of the build and the tests.
+var otherVariable = regexp.MustCompile(`^ROCKETD_(LOG_STDOUT|COMMIT|HOST|JAVA_PEER|REPORT_DIR|(TEST|DISKS)_.*)$`)
+
 type envVariable struct{ name, value string }
 
 // envVariables returns the variables that may set a key, sorted by name. An empty variable counts as unset.
@@ -145,7 +148,7 @@ func checkEnvironment(warn func(string), targets ...any) error {
 	}
 	own, all := keysOf(targets...), keysOf(broker.Config{}, namesrv.Config{}, controller.Config{}, proxy.Config{}, route.Config{})
 	for _, v := range variables {
-		if key, _ := v.keyIn(own); key != "" {
+		if key, _ := v.keyIn(own); key != "" || otherVariable.MatchString(v.name) {
 			continue
 		}
 		name := strings.TrimPrefix(v.name, envPrefix)
@@ -161,6 +164,8 @@ func checkEnvironment(warn func(string), targets ...any) error {
 			warn(v.name + ": " + key + " has no effect in rocketd")
 		} else if near := settings.NearestName(own, separators.Replace(strings.TrimSuffix(name, envFileSuffix))); near != "" {
 			warn("unknown variable " + v.name + ", did you mean " + envName(near) + "?")
+		} else {
+			warn("unknown variable " + v.name)
 		}
 	}
 	return nil

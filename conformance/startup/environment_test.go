@@ -29,19 +29,19 @@ func TestKeysFromTheEnvironment(t *testing.T) {
 	secret := o.write("secret", "prometheus:top-secret\r")
 	o.Env = append(o.Env, "ROCKETD_BROKER_NAME=from-environment", "ROCKETD_METRICS_CREDENTIALS_FILE="+secret, "ROCKETD_CONSOLE_USERS_FILE=/users",
 		"ROCKETD_TLS_SERVER_MODE=disabled", "ROCKETD_MAX_KV_CONFIG_BYTES=2000000", "ROCKETD_GRPC_SERVER_PORT=9081", "ROCKETD_BROKER_ID=",
-		"ROCKETD_MAX_MESSAGE_SIZE=1000000", "ROCKETD_FLUSH_DISK_TYP=SYNC_FLUSH",
+		"ROCKETD_MAX_MESSAGE_SIZE=1000000", "ROCKETD_TLS_MODE=enforcing", "ROCKETD_FLUSH_DISK_TYP=SYNC_FLUSH",
 		// Kubernetes injects these for the Services rocketd and rocketd-listen.
 		"ROCKETD_PORT=tcp://10.96.0.7:9876", "ROCKETD_SERVICE_HOST=10.96.0.7", "ROCKETD_LISTEN_PORT=tcp://10.96.0.8:80", "ROCKETD_LISTEN_PORT_80_TCP_PORT=80", "ROCKETD_LISTEN_SERVICE_PORT=80")
 	out := o.print("mqbroker", "-c", file, "-n", "localhost:9876")
 	for _, want := range []string{
 		"# from ROCKETD_BROKER_NAME\nbrokerName=from-environment\n", "# from " + file + "\nfileReservedTime=96\n", "# from the option -n\nnamesrvAddr=localhost",
 		"# from ROCKETD_METRICS_CREDENTIALS_FILE\nmetricsCredentials=******\n", "\nconsoleUsersFile=/users\n", "\ntls.server.mode=disabled\n", "\nlistenPort=10911\n", "\nbrokerId=0\n",
-		"warning: unknown variable ROCKETD_FLUSH_DISK_TYP, did you mean ROCKETD_FLUSH_DISK_TYPE?\n",
+		"warning: unknown variable ROCKETD_FLUSH_DISK_TYP, did you mean ROCKETD_FLUSH_DISK_TYPE?\n", "warning: unknown variable ROCKETD_TLS_MODE",
 	} {
 		require.Contains(t, out, want)
 	}
 	require.NotContains(t, out, "top-secret")
-	require.Equal(t, 1, strings.Count(out, "warning:"), out)
+	require.Equal(t, 2, strings.Count(out, "warning:"), out)
 	require.Contains(t, o.print("mqnamesrv"), "# from ROCKETD_MAX_KV_CONFIG_BYTES\nmaxKvConfigBytes=2000000\n")
 	require.Contains(t, o.print("mqproxy"), "# from ROCKETD_GRPC_SERVER_PORT\ngrpcServerPort=9081\n")
 

@@ -63,7 +63,10 @@ var steps = []struct {
 		until kubectl wait --for condition=Ready pod/$master --timeout 20s; do kubectl get pvc data-$master -o jsonpath={.metadata.deletionTimestamp} | grep . && kubectl delete pod $master; done`},
 	{"Second replica group added", true, upgradeChart + ` --set-json 'broker.groups=[{"name":"broker-a","replicas":3},{"name":"broker-b","replicas":3}]'; sleep 60
 		kubectl exec mq-broker-b-1 -- sh mqadmin topicStatus -t remoting-inside | awk '$1 == "broker-b" && $4 > 0' | grep .`},
-	{"Second replica group removed", true, upgradeChart + `; kubectl wait --for delete pod -l rocketd/group=broker-b --timeout 5m`},
+	{"Second replica group removed", true, upgradeChart + `; kubectl wait --for delete pod -l rocketd/group=broker-b --timeout 5m
+		test "$(kubectl exec mq-broker-a-1 -- sh mqadmin doctor | grep -c 'broker-silent/broker-b/.*, by ')" = 3; helm test mq`},
+	{"`helm rollback` to two groups", true, `helm rollback mq --wait --timeout 10m
+		test "$(kubectl exec mq-broker-b-1 -- sh mqadmin topicRoute -t remoting-inside | grep -c '"perm":6')" = 2`},
 }
 
 // kubernetes is a running cluster.

@@ -32,7 +32,6 @@ rocketd/group: {{ index . 2 | quote }}
 
 {{/* The settings that cannot change in a rolling update, as annotations of a Broker's StatefulSet. */}}
 {{- define "rocketd.fixed" -}}
-rocketd/clusterName: {{ .Values.clusterName | quote }}
 rocketd/auth.enabled: {{ .Values.auth.enabled | quote }}
 rocketd/tls: {{ not (empty .Values.tls.existingSecret) | quote }}
 {{- end }}

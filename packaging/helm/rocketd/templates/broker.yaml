@@ -88,7 +88,7 @@ spec:
       labels: {{- $selector | nindent 8 }}
       annotations: {{- merge (dict "rocketd/config" (toJson $files | sha256sum)) $.Values.broker.podAnnotations | toYaml | nindent 8 }}
     spec: {{- include "rocketd.podSpec" (list $ (include "rocketd.brokerSpec" (list $ .)) $.Values.broker.pod) | nindent 6 }}
-  volumeClaimTemplates: {{- include "rocketd.volumeClaim" (list $.Values.broker.storage (dict "rocketd/replicas" (toString .replicas))) | nindent 4 }}
+  volumeClaimTemplates: {{- include "rocketd.volumeClaim" (list $.Values.broker.storage (dict "rocketd/replicas" (toString .replicas) "rocketd/clusterName" $.Values.clusterName)) | nindent 4 }}
 {{- range until (int .replicas) }}
 ---
 apiVersion: v1

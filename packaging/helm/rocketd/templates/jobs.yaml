@@ -73,8 +73,8 @@ data:
 {{- end }}
 
 {{- /* A rollback runs the Jobs as they were rendered for the earlier revision, which could not know what it adds or removes. */}}
-{{- $apply := dict "WANTED" (join " " $wanted) "JOIN_SECONDS" (int .Values.scaling.joinSeconds) }}
-{{- include "rocketd.job" (list . "apply" "post-install,post-upgrade" "apply" (merge (dict "ADDED" (join " " $added)) $apply) true) }}
+{{- $apply := dict "RELEASE" .Release.Name "DOMAIN" (include "rocketd.domain" .) "WANTED" (join " " $wanted) "JOIN_SECONDS" (int .Values.scaling.joinSeconds) }}
+{{- include "rocketd.job" (list . "apply" "post-install,post-upgrade" "apply" (merge (dict "ADDED" (join " " $added) "REMOVED" (join " " $removed)) $apply) true) }}
 {{- include "rocketd.job" (list . "apply-for-rollback" "post-rollback" "apply" $apply true) }}
 
 {{- $drain := dict "RELEASE" .Release.Name "DOMAIN" (include "rocketd.domain" .) "WANTED" (join " " $wanted) "DRAIN_SECONDS" (int .Values.scaling.drainSeconds)

@@ -54,9 +54,13 @@
 
 {{- range $claim := (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
 {{- $replicas := dig "annotations" "rocketd/replicas" "" .metadata }}
+{{- $cluster := dig "annotations" "rocketd/clusterName" "" .metadata }}
 {{- range $v.broker.groups }}
-{{- if and $replicas (regexMatch (printf "^data-%s-%s-[0-9]$" $.Release.Name .name) $claim.metadata.name) (ne $replicas (toString .replicas)) }}
+{{- if not (and $replicas (regexMatch (printf "^data-%s-%s-[0-9]$" $.Release.Name .name) $claim.metadata.name)) }}
+{{- else if ne $replicas (toString .replicas) }}
 {{- fail (printf "broker.groups: the volumes of %s belong to a group with replicas: %s, and another number would lose its quorum or its messages; add a new group, and remove this one in a second upgrade" .name $replicas) }}
+{{- else if ne $cluster $v.clusterName }}
+{{- fail (printf "clusterName cannot change: the volumes of %s belong to the cluster %s" .name $cluster) }}
 {{- end }}
 {{- end }}
 {{- end }}
