@@ -253,7 +253,9 @@ func TestAConsumerThatHasFoundTheMasterIsListedOnce(t *testing.T) {
 	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, _ func(int64)) {
 		g.master("<one>")
 		relayed, direct := g.staleClient(g.members[1], nil), g.staleClient(g.members[0], nil)
-		listed := func() string { return string(direct.call(protocol.GetConsumerConnectionList, "consumerGroup=G", "").Body) }
+		listed := func() string {
+			return string(direct.call(protocol.GetConsumerConnectionList, "consumerGroup=G", "").Body)
+		}
 		relayed.join("mover", "G")
 		require.Len(t, messagesIn(t, relayed.pull(0)), 1)
 		require.Equal(t, 1, strings.Count(listed(), "mover"))

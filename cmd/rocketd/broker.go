@@ -180,10 +180,12 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 	o.sources.mark("", &cfg)
 	fitBroker(&cfg)
 	o.sources.mark(memorySource, &cfg)
-	for variable, value := range map[string]*string{"NAMESRV_ADDR": &cfg.NamesrvAddr, "ROCKETMQ_HOME": &cfg.RocketmqHome, "BROKER_ADDR": &cfg.BrokerAddr} {
-		*value = os.Getenv(variable)
-		o.sources.mark(variable, &cfg)
-	}
+	cfg.NamesrvAddr = os.Getenv("NAMESRV_ADDR")
+	o.sources.mark("NAMESRV_ADDR", &cfg)
+	cfg.RocketmqHome = os.Getenv("ROCKETMQ_HOME")
+	o.sources.mark("ROCKETMQ_HOME", &cfg)
+	cfg.BrokerAddr = os.Getenv("BROKER_ADDR")
+	o.sources.mark("BROKER_ADDR", &cfg)
 	p.java.applyDefaults(&cfg)
 	defaults := cfg
 	err = errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p), p.java.applyOverrides(&cfg), p.applyTLS(&cfg.TLSConfig))

@@ -7,7 +7,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +21,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/broker"
+	"rocketd/compat/fastjson"
 	"rocketd/internal/resources"
 	"rocketd/internal/run"
 	"rocketd/store"
@@ -100,7 +100,11 @@ func (f *fixture) report(ctx context.Context, b brokerServer) error {
 	for began := time.Now(); ctx.Err() == nil; run.Sleep(ctx, clockwork.NewRealClock(), readyPollInterval) {
 		if err := b.CheckReady(); err == nil {
 			f.BrokerAddr = b.Config().ToldAddr()
-			return json.NewEncoder(os.Stdout).Encode(f)
+			line, err := fastjson.Marshal(f)
+			if err == nil {
+				_, err = fmt.Printf("%s\n", line)
+			}
+			return err
 		} else if time.Since(began) > timeout {
 			return fmt.Errorf("the Broker is not ready after %v: %w", timeout, err)
 		}

@@ -384,7 +384,7 @@ func TestStartPrintsPortsBeforeTheBootLine(t *testing.T) {
 	require.NotNil(t, stop, out)
 	defer stop()
 	for _, line := range []string{
-		fmt.Sprintf("0.0.0.0:%d for NameServer requests", portOf(names)),
+		fmt.Sprintf("127.0.0.1:%d for NameServer requests", portOf(names)),
 		fmt.Sprintf("127.0.0.1:%d for remoting clients", in.port),
 		fmt.Sprintf("127.0.0.1:%d for remoting clients (VIP channel)", in.port-2),
 		fmt.Sprintf("127.0.0.1:%d for replication to slaves", in.port+1),

@@ -103,7 +103,7 @@ func (o *options) serveCluster(args []string) (err error) {
 	p.warnAll(cfg.report.Warnings)
 	tlsConfig := certs.DefaultTLSConfig()
 	variables, err := applyEnvironment(&cfg.Config, &tlsConfig)
-	if err := errors.Join(err, checkEnvironment(p.warn, &cfg.Config, &tlsConfig), p.applyTLS(&tlsConfig), tlsConfig.Validate()); err != nil {
+	if err := errors.Join(err, checkEnvironment(p.warn, &cfg.Config, &tlsConfig), p.applyTLS(&tlsConfig)); err != nil {
 		return err
 	}
 	cfg.sources.markVariables(variables, &cfg.Config)
@@ -116,7 +116,7 @@ func (o *options) serveCluster(args []string) (err error) {
 	if o.sources = cfg.sources; o.print(&cfg.Config) {
 		return nil
 	}
-	if err := errors.Join(p.checkMisplacedSecurity(&tlsConfig, args), p.checkMisplacedSecurity(&cfg.Config, args)); err != nil {
+	if err := errors.Join(tlsConfig.Validate(), p.checkMisplacedSecurity(&tlsConfig, args), p.checkMisplacedSecurity(&cfg.Config, args)); err != nil {
 		return err
 	}
 	if o.file != "" {

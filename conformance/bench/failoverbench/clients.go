@@ -124,7 +124,7 @@ func (c *client) startJava(jars, class, home, addr, topic string) error {
 		return err
 	}
 	home = filepath.Join(home, topic)
-	line := slices.Concat(c.wrapper, []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home="+home, "-cp", classes, class, addr, topic})
+	line := slices.Concat(c.wrapper, []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home=" + home, "-cp", classes, class, addr, topic})
 	cmd := exec.Command(line[0], line[1:]...)
 	out, err := cmd.StdoutPipe()
 	if err = errors.Join(err, os.MkdirAll(home, 0o755)); err == nil {
