@@ -238,6 +238,26 @@ func TestAStoppingMasterRelaysForShutdownRelayMillis(t *testing.T) {
 	})
 }
 
+// A consumer can query its offset on a new connection, before its first heartbeat there.
+func TestASlaveGivesConsumersOnlyTheMastersOffset(t *testing.T) {
+	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, _ func(int64)) {
+		g.master("<one>")
+		query := func() *protocol.Command {
+			return g.staleClient(g.members[1], nil).call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=0", "")
+		}
+		direct := g.staleClient(g.members[0], nil)
+		direct.join("direct", "G")
+		require.Equal(t, protocol.Success, direct.call(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=1", "").Code)
+		require.EqualValues(t, 1, number(t, query(), "offset"), "the slave has not replicated it yet")
+		g.members[2].stop()
+		time.Sleep(5 * time.Second)
+		g.members[0].stop()
+		if g.controller == nil { // a controller needs no quorum of Brokers, and elects the slave
+			require.NotContains(t, []int32{protocol.Success, protocol.QueryNotFound}, query().Code)
+		}
+	})
+}
+
 func TestAStoppedSlaveDelaysSendsOnlyBriefly(t *testing.T) {
 	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, _ func(int64)) {
 		finish := g.traffic(g.members[0], time.Second)

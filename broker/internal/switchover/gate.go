@@ -165,12 +165,18 @@ func (g *Gate) Intercept(ctx context.Context, c *remoting.Call) error {
 		return nil
 	case relayed: // at most once, because two slaves can each take the other for the master
 		return notServed(c)
-	case class == fromClient && !g.sessions.has(c.PeerID()):
+	case class == fromClient && !g.sessions.has(c.PeerID()) && !startsConsuming(c.Request()):
 		return nil
 	case g.IsMaster:
 		return g.hold(ctx, c)
 	}
 	return g.relay(ctx, c)
+}
+
+// startsConsuming recognizes a consumer's offset query on a connection that has had no heartbeat yet. Tools set the field.
+func startsConsuming(req *protocol.Command) bool {
+	setZero, _ := req.Field("setZeroIfNotFound")
+	return req.Code == protocol.QueryConsumerOffset && setZero != "false"
 }
 
 func (g *Gate) serves(c *remoting.Call) bool {

@@ -17,6 +17,7 @@ import (
 
 	"rocketd/access"
 	"rocketd/internal/clientrelay"
+	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -73,7 +74,7 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 		g.await(t.earlier)
 	}
 	if _, wait := g.master(); !wait {
-		return nil
+		return withoutMaster(c)
 	}
 	r := requestOf(c)
 	if c.IsLongPoll() {
@@ -93,7 +94,7 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	case ctx.Err() != nil: // the client has given up, and may have sent the message again
 		return ctx.Err()
 	case errors.Is(err, errNoMaster):
-		return nil
+		return withoutMaster(c)
 	case errors.Is(err, errDraining):
 		return requeue(c)
 	default:
@@ -101,6 +102,16 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 		_ = c.Peer().Close()
 		return protocol.Errorf(protocol.SystemError, "this broker is a slave, and its master has not responded: %v", err)
 	}
+}
+
+// withoutMaster leaves a request to this slave's handler, except a Java 5 consumer's offset query: a slave that is out of sync
+// can have an offset of a topic that was deleted since, at which the consumer would skip messages. Other clients would take a
+// rejection for a missing offset.
+func withoutMaster(c *remoting.Call) error {
+	if req := c.Request(); req.Code == protocol.QueryConsumerOffset && req.Language == protocol.LangJava && !rpc.FromJava4(req) {
+		return notServed(c)
+	}
+	return nil
 }
 
 // await waits until an earlier request has been relayed.
