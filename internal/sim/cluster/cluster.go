@@ -129,7 +129,9 @@ func (c *cluster) startClients() (err error) {
 	if c.remote != nil {
 		env.RemoteNameServer = c.remote[0].addr()
 	}
-	c.unlocked(func() { c.clients, err = workload.Start(env, c.plan.Workloads) })
+	var clients *workload.Clients
+	c.unlocked(func() { clients, err = workload.Start(env, c.plan.Workloads) })
+	c.clients = clients // under mu, because a host that restarts reads it
 	return err
 }
 
