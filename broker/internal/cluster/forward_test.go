@@ -59,3 +59,10 @@ func TestMessagesAreForwardedOnlyToOtherWritableMasters(t *testing.T) {
 	require.Equal(t, []Queue{{"good", "good:1", 0}, {"good", "good:1", 1}},
 		New(Deps{ClusterName: "C", BrokerName: "own"}).writableQueues(route))
 }
+
+// A POP redelivery keeps the properties of its producer. With WAIT=false the other master would respond before its fsync.
+func TestAForwardedMessageIsSentWithoutTheWaitProperty(t *testing.T) {
+	m := &message.Message{Topic: "T", Properties: "K\x01v\x02WAIT\x01false\x02"}
+	properties, _ := New(Deps{}).sendRequest(m).Field("properties")
+	require.Equal(t, "K\x01v\x02", properties)
+}
