@@ -135,7 +135,6 @@ func (f *fault) rejoin(h *host) {
 
 func (f *fault) restoreDisk() {
 	h, backup := f.redundantHost(), newDisk()
-	wasMaster := h == f.group.master
 	h.stop()
 	backup.files = h.disk.files.Clone()
 	if err := vfs.RemoveAll(backup.files, storeDir+"/election"); err != nil {
@@ -143,9 +142,9 @@ func (f *fault) restoreDisk() {
 	}
 	h.start()
 	if f.sleep(f.delay(20000)); f.settle() {
+		truncated := f.truncatedSince(h, backup)
 		f.swapDisk(h, backup, "a backup")
-		// The next master may lack the backup's last records, and without election/ the Broker does not know where to truncate.
-		f.group.mayDiverge = wasMaster
+		f.group.mayDiverge = truncated // without election/ the Broker does not know where to truncate
 		f.rejoin(h)
 		f.group.mayDiverge = false
 	}

@@ -59,6 +59,25 @@ func (c *cluster) compareCommitLogs(replicas []*host, end int64) error {
 	return nil
 }
 
+// truncatedSince reports whether a backup of h has records that h has since removed from the end of its commit log.
+func (c *cluster) truncatedSince(h *host, backup disk) bool {
+	live := h.disk.files.Clone()                     // without the disk's faults and delays
+	files, _ := backup.files.List(c.commitLogDir(h)) // none before the first message
+	kept, _ := live.List(c.commitLogDir(h))
+	for _, file := range files {
+		if len(kept) > 0 && file.Name < kept[0].Name {
+			continue // expired
+		}
+		name := path.Join(c.commitLogDir(h), file.Name)
+		saved, _ := vfs.ReadFile(backup.files, name)
+		current, _ := vfs.ReadFile(live, name)
+		if !bytes.HasPrefix(current, bytes.TrimRight(saved, "\x00")) {
+			return true
+		}
+	}
+	return false
+}
+
 func commonPrefix(a, b []byte) (n int64) {
 	for n < int64(min(len(a), len(b))) && a[n] == b[n] {
 		n++

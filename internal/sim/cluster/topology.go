@@ -43,7 +43,7 @@ type group struct {
 	master     *host           // the configured master, or the one of the latest epoch
 	epochs     map[int64]*host // the master of each epoch
 	replicated int64           // a commit log offset that all replicas had at the last check
-	// mayDiverge says that a fixed master may lack messages that its slave has.
+	// mayDiverge says that the master may lack messages that a slave has and cannot truncate.
 	mayDiverge bool
 }
 
