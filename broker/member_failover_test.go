@@ -240,6 +240,9 @@ func TestASlaveTakesNoProgressThatAnotherInSyncReplicaLacks(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)
 		first, slave := g.members[0], g.members[1]
+		_, _ = g.call(first, protocol.NewRequest(protocol.PopMessage, &protocol.PopHeader{ // the first pop of a store waits for the slaves
+			ConsumerGroup: "other", Topic: "T", QueueID: protocol.PopAnyQueue, MaxMsgNums: 1, InvisibleMs: time.Hour.Milliseconds(),
+		}))
 		g.partition(g.members[2])
 		bodies, _ := g.pop(first, time.Hour)
 		require.Equal(t, []string{"<one>"}, bodies)

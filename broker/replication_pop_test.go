@@ -146,3 +146,19 @@ func TestAPromotedSlaveDoesNotReviveOldPops(t *testing.T) {
 	})
 	require.Len(t, p.master.records(again), 1)
 }
+
+// The slave replays the checkpoints that are newer than its offsets only if it knows that the group has pops.
+func TestAFailoverDoesNotRepeatTheFirstPop(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		p.send("T", 1)
+		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+		p.commit("G", 0)
+		time.Sleep(10 * time.Second) // the slave saves the offset
+		pop := popFields("T", "invisibleTime=60000")
+		require.Equal(t, protocol.Success, p.serve(p.master, protocol.PopMessage, pop))
+		time.Sleep(100 * time.Millisecond) // the checkpoint reaches the slave
+		promoted := p.run(p.slaveDisk.Clone(), func(c *Config) { c.ListenPort, c.HAListenPort = 12911, 12912 })
+		require.Equal(t, protocol.PollingTimeout, p.serve(promoted, protocol.PopMessage, pop))
+	})
+}

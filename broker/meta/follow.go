@@ -172,8 +172,7 @@ func (o *Offsets) Introduce(master *Committed) {
 // those that Introduce has copied from a newer snapshot.
 func (o *Offsets) Follow(master *Committed) {
 	newest := cmp.Or(o.introduced.Swap(nil), master)
-	o.popsBefore.Store(master.popsBefore)
-	o.followed.Store(true)
+	o.followPops(master)
 	o.notePops(newest)
 	o.dropDeleted(master)
 	for i := range o.shards {

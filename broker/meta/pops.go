@@ -26,11 +26,23 @@ func (o *Offsets) SetPopsBefore(logEnd func() int64) {
 }
 
 // notePops is for a snapshot that a slave has only introduced. If the one that it last followed had no pops, recovery must
-// replay all checkpoints.
+// replay all checkpoints. If it has followed none, an offset reset may have undone the pops before the snapshot.
 func (o *Offsets) notePops(introduced *Committed) {
-	if introduced.popsBefore > 0 && o.followed.Load() {
-		o.popsBefore.CompareAndSwap(0, 1)
+	from := introduced.popsBefore
+	if o.followed.Load() {
+		from = min(from, 1)
 	}
+	if from > 0 && o.popsBefore.CompareAndSwap(0, from) {
+		o.changed()
+	}
+}
+
+// followPops adopts the value of a snapshot that a slave applies. The first one is saved even if no offset has changed.
+func (o *Offsets) followPops(master *Committed) {
+	if o.popsBefore.Swap(master.popsBefore) == 0 && master.popsBefore > 0 {
+		o.changed()
+	}
+	o.followed.Store(true)
 }
 
 // appendPopsBefore must be called before the offsets are printed.

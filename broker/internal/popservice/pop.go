@@ -52,9 +52,9 @@ func (s *Service) popOnce(c *remoting.Call, h *protocol.PopHeader, first bool) (
 	if err := s.saveStarts(h); err != nil { // after an earlier failure, so that no more messages become invisible in vain
 		return &protocol.PopResult{}, err
 	}
+	s.firstPop.Do(s.enableRecovery) // may wait for the slaves, so it precedes the start of the invisible time
 	req := s.newRequest(h, match)
 	req.useGuard(c.PeerID(), first)
-	s.firstPop.Do(s.enableRecovery)
 	req.readAll(topic)
 	s.Offsets.SetPopsBefore(s.logEnd)
 	if err := s.saveStarts(h); err != nil {

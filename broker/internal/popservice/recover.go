@@ -8,6 +8,7 @@ package popservice
 
 import (
 	"bytes"
+	"context"
 	"time"
 
 	"rocketd/broker/pop"
@@ -69,12 +70,14 @@ func (s *Service) Recover() {
 	}
 }
 
-// enableRecovery saves PopsBefore ahead of a store's first pop. Without it, Recover leaves the saved offsets as they are.
+// enableRecovery saves and replicates PopsBefore ahead of a store's first pop. Without it, Recover leaves the saved
+// offsets as they are, here and on a slave that becomes master.
 func (s *Service) enableRecovery() {
 	if s.Offsets.PopsBefore() == 0 {
 		s.Offsets.SetPopsBefore(s.logEnd)
 		s.Offsets.Changed()
-		_ = s.Offsets.Save() // the periodic save retries, and logs the error
+		_ = s.Offsets.Save()                          // the periodic save retries, and logs the error
+		_ = s.Role.AwaitOffsets(context.Background()) // a slow slave gets the offsets later
 	}
 }
 

@@ -131,6 +131,7 @@ type Role interface {
 	CheckReadable() error
 	CheckWritable() error
 	Durability() durable.For
+	AwaitOffsets(ctx context.Context) error
 	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
 }
 

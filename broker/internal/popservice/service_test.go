@@ -52,6 +52,8 @@ func (master) CheckReadable() error    { return nil }
 func (master) CheckWritable() error    { return nil }
 func (master) Durability() durable.For { return 0 }
 
+func (master) AwaitOffsets(context.Context) error { return nil }
+
 type actingMaster struct{ master }
 
 func (actingMaster) AcceptsWrites() bool  { return false }
