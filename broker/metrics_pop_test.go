@@ -81,7 +81,7 @@ func TestStatisticsOfPops(t *testing.T) {
 		testkit.Eventually(t, func() bool {
 			clock.Advance(100 * time.Millisecond)
 			require.NoError(t, fastjson.Unmarshal(w.call(protocol.ViewBrokerStatsData, "statsName="+name+" statsKey="+key, "").Body, &stats))
-			return stats.StatsMinute.Sum > 0
+			return stats.StatsMinute.Sum >= want // the sample that was due before the pop may be taken between the acks
 		}, name)
 		require.Equal(t, want, stats.StatsMinute.Sum, name)
 	}
