@@ -129,6 +129,9 @@ func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsume
 			offset = limit // the consumer has processed the messages that were not lost
 		}
 	}
+	if b.positions.PredatesLoss(group, topic, queueID, offset) { // after LimitsCommits, which a concurrent first pull ends
+		return b.ignoreCommit(c, req)
+	}
 	otherCause := diagnostics.CauseReset
 	if fromConsumer() { // also before its heartbeat, and after it has unregistered
 		otherCause = diagnostics.CauseClientSkip

@@ -116,3 +116,21 @@ func TestAnOffsetFromBeforeALossIsNotCommitted(t *testing.T) {
 		})
 	}
 }
+
+// A rebalance has moved the queue, and its former owner commits an offset from before the loss without another pull.
+func TestAFormerOwnerCommitsNoOffsetFromBeforeALoss(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, nil)
+		p.mustCall(protocol.PullMessage, pullFields("T", 0, ""), "")
+		time.Sleep(15 * time.Second)
+		p.losePower(p.masterDisk)
+		p.send("T", 4)
+		owner, former := dial(t, p.master, "10911"), dial(t, p.master, "10911")
+		owner.call(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=2"), "")
+		require.Equal(t, "2", owner.commitAndQuery("2"))
+		require.Equal(t, "2", former.commitAndQuery("5"))
+
+		time.Sleep(3 * time.Minute)
+		require.Equal(t, "5", dial(t, p.master, "10911").commitAndQuery("5"))
+	})
+}

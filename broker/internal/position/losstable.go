@@ -207,6 +207,12 @@ func (l *loss) isCurrent(r queueReader) bool {
 	return known && seen == l.count || !known && l.isFull(r)
 }
 
+func (l *loss) isRecent() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recent
+}
+
 // firstUnseen returns the end of the commit log after the first loss since r last had a valid offset.
 func (l *loss) firstUnseen(r queueReader) (logEnd int64, recent, lost bool) {
 	l.mu.Lock()
