@@ -248,6 +248,47 @@ func TestAKillSoonAfterAFailedSync(t *testing.T) {
 	}
 }
 
+// Each fsync of the start after a kill fails in turn, and the kernel drops pages that it has not written.
+func TestAFailedSyncDuringTheStartAfterAKill(t *testing.T) {
+	m, cfg := vfs.NewMem(), smallConfig("/store")
+	cfg.MaxHashSlotNum = 5000 // the slots span several pages
+	s := newStore(t, m, cfg)
+	mustPut(t, s, newMessage("T", 0, "first"))
+	require.NoError(t, s.flushAll())
+	mustPut(t, s, newMessage("T", 0, "x"))
+	require.NoError(t, s.flushLog())
+	require.NoError(t, s.dispatchAll())
+	deps := s.deps
+	s.release()
+	for failing := 1; ; failing++ {
+		disk, syncs := m.Clone(), 0
+		disk.SetFault(func(op vfs.Op) error {
+			if op.Syncs() {
+				if syncs++; syncs == failing {
+					return syscall.EIO
+				}
+			}
+			return nil
+		})
+		deps.FS = disk
+		if started, err := Open(cfg, deps); err == nil {
+			started.release()
+			require.Greater(t, failing, 1)
+			require.Less(t, syncs, failing, "the start has ignored a failed fsync")
+			return
+		}
+		for seed := range int64(10) {
+			after := disk.Clone()
+			after.Reclaim(rand.New(rand.NewSource(seed)))
+			s := newStore(t, after, cfg)
+			found, _, _, err := s.QueryIndex("T", "Kx", 32, 0, math.MaxInt64)
+			require.NoError(t, err)
+			require.Len(t, found, 1, "fsync %d, seed %d", failing, seed)
+			s.release()
+		}
+	}
+}
+
 // The rewrite fails after Renew has evicted the pages. The spare file keeps their data, even across further Renew
 // calls.
 func TestRenewFailsHalfway(t *testing.T) {

@@ -29,6 +29,7 @@ type recovery struct {
 	oldMarker    markerState // the recovery marker as rocketd last wrote it
 	markerIntact bool
 	needsRenew   bool     // the previous process's unflushed data may be only in the page cache and must be written again
+	begun        bool     // the marker in memory describes this run
 	invalidated  bool     // checkpoint and marker were reset, so the next start also scans the whole commit log
 	toRemove     []string // invalid consume queue and index files
 
@@ -54,7 +55,7 @@ type recovery struct {
 // load opens all files and runs recovery. It creates the abort file before modifying anything, so that the next start
 // detects a crash during recovery. If it finds the commit log damaged, it removes the abort file again, unless that
 // file is the only evidence that consume queue or index files were removed.
-func (s *Store) load() error {
+func (s *Store) load() (err error) {
 	abort := path.Join(s.root, "abort")
 	aborted, err := vfs.Exists(s.deps.FS, abort)
 	if err != nil {
@@ -64,6 +65,11 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, r.recordFailedSync())
+		}
+	}()
 	if r.recoveryPlan, err = r.planRecovery(aborted); err != nil {
 		return err
 	}

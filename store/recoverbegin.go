@@ -83,6 +83,7 @@ func (r *recovery) begin(abort string) error {
 		}
 	}
 	err := s.marker.update(func(m *markerState) {
+		r.begun = true
 		m.checkpoints, m.flushed = [2]javaCheckpoint{r.savedCheckpoint, r.savedCheckpoint}, s.log.flushedRecordEnd.Load()
 		m.unreported.endLost = r.endLost()
 		m.replica = r.markerValid && r.oldMarker.replica && r.shutdown != shutdownClean
@@ -132,6 +133,18 @@ func (r *recovery) invalidateQueues() error {
 		return err
 	}
 	return r.s.marker.update(func(m *markerState) { m.queuesInvalid, m.listID = true, 0 })
+}
+
+// recordFailedSync makes the next start recover as after a power loss if an fsync has failed during this one. The kernel
+// may drop the pages that it did not write, also those of a killed process.
+func (r *recovery) recordFailedSync() error {
+	if err := r.s.failed(); err == nil || errors.Is(err, errGone) || !r.begun && !r.needsRenew {
+		return nil
+	}
+	if !r.begun {
+		r.s.marker.state = r.oldMarker
+	}
+	return r.s.marker.recordFailedSync()
 }
 
 // undo restores recovery marker and checkpoint after a failed startup, and removes the abort file.
