@@ -181,7 +181,7 @@ func TestALightQueueIsPoppedByItsOwnOffsets(t *testing.T) {
 	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "acknowledged")
 	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "retried")
 	pop := func() *protocol.Command {
-		return w.call(protocol.PopMessage, popFields("%LMQ%a", fmt.Sprint("bornTime=", p.clock.Now().UnixMilli())), "")
+		return p.call(p.master, protocol.PopMessage, popFields("%LMQ%a", ""), "")
 	}
 	resp := pop()
 	offsets, _ := resp.Field("msgOffsetInfo")

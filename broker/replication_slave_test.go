@@ -119,7 +119,7 @@ func TestPoppedMessagesOutliveTheirMaster(t *testing.T) {
 	for _, body := range []string{"acknowledged", "left", "new"} {
 		p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
 	}
-	resp := p.mustCall(protocol.PopMessage, popFields("T", "maxMsgNums=2"), "")
+	resp := p.call(p.master, protocol.PopMessage, popFields("T", "maxMsgNums=2"), "") // the first pop waits for the slave
 	bodies, receipts := popped(t, resp)
 	require.Equal(t, []string{"acknowledged", "left"}, bodies)
 	ack := remotingtest.Request(protocol.AckMessage, ackFields("T", receipts[0]), "")
