@@ -248,7 +248,7 @@ func TestAKillSoonAfterAFailedSync(t *testing.T) {
 	}
 }
 
-// Each fsync of the start after a kill fails in turn, and the kernel drops pages that it has not written.
+// The fsyncs of the start after a kill fail from each point on, and the kernel drops pages that it has not written.
 func TestAFailedSyncDuringTheStartAfterAKill(t *testing.T) {
 	m, cfg := vfs.NewMem(), smallConfig("/store")
 	cfg.MaxHashSlotNum = 5000 // the slots span several pages
@@ -264,7 +264,7 @@ func TestAFailedSyncDuringTheStartAfterAKill(t *testing.T) {
 		disk, syncs := m.Clone(), 0
 		disk.SetFault(func(op vfs.Op) error {
 			if op.Syncs() {
-				if syncs++; syncs == failing {
+				if syncs++; syncs >= failing {
 					return syscall.EIO
 				}
 			}

@@ -202,6 +202,10 @@ func (m *marker) recordFailedSync() error {
 	if m.file != nil {
 		_ = m.file.Close() // the next update reopens and rewrites the file
 		m.file = nil
+	} else if f, err := m.fs.Open(m.name, vfs.ReadWrite); err == nil { // an fsync in open has failed, before the update
+		setCrashed(&m.state)
+		_, _ = f.WriteAt(m.state.bytes(), 0)
+		_ = f.Close()
 	}
 	m.needsRenew = true
 	m.mu.Unlock()
