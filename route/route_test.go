@@ -295,10 +295,13 @@ func TestOffsetSync(t *testing.T) {
 		}
 		follows(105, 5)
 		waitSync()
-		hz.snapshot()() // after a crash, Brokers ignore commits until the group has pulled
+		hz.snapshot()() // after a crash, Brokers ignore commits past what the group has pulled
 		sh.snapshot()()
 		hz.send(0, 35)
-		w.call(hz.addr, protocol.PullMessage, "consumerGroup=billing topic=orders queueId=0 queueOffset=105 maxMsgNums=1 sysFlag=4", "")
+		pull := func(offset string) {
+			w.call(hz.addr, protocol.PullMessage, "consumerGroup=billing topic=orders queueId=0 maxMsgNums=32 sysFlag=4 queueOffset="+offset, "")
+		}
+		pull("105")
 		follows(120, 20)
 		follows(110, 20) // offsets only move forward
 		require.Equal(w, []GroupStatus{{"billing", 110, 20}}, r.status().Queues[0].Groups)
@@ -315,6 +318,7 @@ func TestOffsetSync(t *testing.T) {
 
 		sh.send(0, 1) // a message that the group cannot have consumed in hz
 		hz.send(0, 10)
+		pull("137")
 		follows(160, 50)
 		require.Contains(w, r.errors(), "no route brings the message at offset 50 of sh/broker-a/0 to hz")
 
