@@ -144,9 +144,12 @@ func (c *client) poll(addr string, req *protocol.Command, parked time.Duration) 
 	}
 	own := *req
 	own.Version = clientVersion
-	resp, err := c.remoting.Call(ctx, addr, &own)
-	if errors.Is(err, context.DeadlineExceeded) && req.Code == protocol.SendMessage {
-		_ = peer.Close() // as Java does after a synchronous send; deduplication relies on it
+	var resp *protocol.Command
+	if req.Code != protocol.SendMessage {
+		resp, err = c.remoting.Call(ctx, addr, &own)
+	} else if resp, err = peer.Call(ctx, &own); errors.Is(err, context.DeadlineExceeded) {
+		// Java closes the connection that carried the send, and deduplication relies on it. Client.Call could pick a newer one.
+		_ = peer.Close()
 	}
 	if err != nil {
 		return failure(noResponse, err.Error())
