@@ -129,7 +129,8 @@ func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsume
 			offset = limit // the consumer has processed the messages that were not lost
 		}
 	}
-	if b.positions.PredatesLoss(group, topic, queueID, offset) { // after LimitsCommits, which a concurrent first pull ends
+	// after LimitsCommits, which a concurrent first pull ends
+	if b.positions.PredatesLoss(c.PeerID(), req, offset, func() bool { return !fromSlave && fromConsumer() }) {
 		return b.ignoreCommit(c, req)
 	}
 	otherCause := diagnostics.CauseReset

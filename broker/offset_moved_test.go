@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 )
 
@@ -130,7 +131,12 @@ func TestAFormerOwnerCommitsNoOffsetFromBeforeALoss(t *testing.T) {
 		require.Equal(t, "2", owner.commitAndQuery("2"))
 		require.Equal(t, "2", former.commitAndQuery("5"))
 
+		owner.call(protocol.PullMessage, pullFields("T", 2, "maxMsgNums=32"), "")
+		require.Equal(t, "2", former.commitAndQuery("5 "+clientrelay.RelayedForField+"=10.0.0.9:1"), "the new owner has only prefetched the messages")
+		require.Equal(t, "3", owner.commitAndQuery("3 "+clientrelay.RelayedForField+"=10.0.0.8:1"))
+		require.Equal(t, "4", former.commitAndQuery("4"), "a tool may set an offset that the group has pulled")
+
 		time.Sleep(3 * time.Minute)
-		require.Equal(t, "5", dial(t, p.master, "10911").commitAndQuery("5"))
+		require.Equal(t, "5", dial(t, p.master, "10911").commitAndQuery("5 "+clientrelay.RelayedForField+"=10.0.0.9:1"))
 	})
 }

@@ -14,4 +14,4 @@ const (
 )
 
 // ErrCommitIgnored is the error of an admin command whose commit was ignored.
-var ErrCommitIgnored = errors.New("the Broker ignores this offset until the group has pulled from the queue; use resetOffsetByTime with -b, -q and -o")
+var ErrCommitIgnored = errors.New("the Broker ignores this offset until the group has pulled from the queue up to it; use resetOffsetByTime with -b, -q and -o")

@@ -6,18 +6,52 @@
 
 package position
 
-import "rocketd/protocol/message"
+import (
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+)
+
+// puller identifies a connection that has pulled a queue for a group.
+type puller struct {
+	queueReader
+	peerID uint64
+}
+
+// notePull records a pull that was not moved, while the loss is recent.
+func (l *loss) notePull(r queueReader, peerID uint64) {
+	if !l.persistent.Load() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.recent && !l.pullers[puller{r, peerID}] && len(l.pullers) < maxLossReaders {
+		l.pullers[puller{r.clone(), peerID}] = true
+	}
+}
+
+// pulledOver reports whether the loss is recent, and whether a connection may have pulled a queue since.
+func (l *loss) pulledOver(r queueReader, peerID uint64) (recent, pulled bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recent, l.pullers[puller{r, peerID}] || len(l.pullers) >= maxLossReaders
+}
 
 // PredatesLoss reports whether a commit may come from a queue's owner before a recent loss. The group has pulled since, so
-// LimitsCommits no longer applies, but it has not pulled up to this offset.
-func (t *Tracker) PredatesLoss(group, topic string, queueID int32, offset int64) bool {
-	if !t.loss.persistent.Load() || message.IsSystemGroup(group) || !t.loss.isRecent() || !t.loss.isCurrent(queueReader{group, topic, queueID}) {
+// LimitsCommits no longer applies. A consumer must have pulled over the same connection; the commit of a tool or slave must
+// not exceed the group's pull offset.
+func (t *Tracker) PredatesLoss(peerID uint64, h *protocol.UpdateConsumerOffsetHeader, offset int64, fromConsumer func() bool) bool {
+	r := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}
+	if !t.loss.persistent.Load() || message.IsSystemGroup(r.reader) || !t.loss.isCurrent(r) {
 		return false
 	}
-	pulled, known := t.deps.Offsets.QueryPull(group, topic, queueID)
-	committed, _ := t.deps.Offsets.Query(group, topic, queueID)
-	// The pull offset does not advance while a lagging group reads from a slave.
-	return known && offset > max(pulled, committed) && !t.deps.ReadsFromSlave(group, t.deps.LogStart())
+	recent, pulledHere := t.loss.pulledOver(r, peerID)
+	committed, _ := t.deps.Offsets.Query(r.reader, r.topic, r.queueID)
+	// A lagging group that reads from a slave does not pull here.
+	if !recent || offset <= committed || t.deps.ReadsFromSlave(r.reader, t.deps.LogStart()) {
+		return false
+	}
+	pulled, _ := t.deps.Offsets.QueryPull(r.reader, r.topic, r.queueID)
+	return offset > pulled || !pulledHere && fromConsumer()
 }
 
 // LimitsCommits reports whether CommitLimit applies to a group in a queue. fromConsumer is false if the commit may come

@@ -62,6 +62,7 @@ type loss struct {
 	recent  bool                // the Broker has not run for reconnectTime since the last loss
 	seen    map[queueReader]int // count when the consumer last had a valid offset
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
+	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
 
 	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
 
@@ -92,7 +93,7 @@ func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	if l.logEnds = append(l.logEnds, logEnd); len(l.logEnds) > maxLosses {
 		l.logEnds = slices.Delete(l.logEnds, 1, 2)
 	}
-	l.count, l.recent = l.count+1, true
+	l.count, l.recent, l.pullers = l.count+1, true, map[puller]bool{}
 	l.setMasterCopy(lossFile{})
 	l.lostTail.Store(true)
 	l.persistent.Store(persistent)
@@ -121,7 +122,7 @@ func (l *loss) reset() {
 	l.changed()
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
-	l.count, l.logEnds, l.recent = 0, nil, false
+	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
 
@@ -142,7 +143,7 @@ func (l *loss) expire(logStart int64, uptime time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.recent && uptime >= reconnectTime {
-		l.recent = false
+		l.recent, l.pullers = false, map[puller]bool{}
 		l.changed()
 	}
 	for len(l.logEnds) > 0 && l.logEnds[0] < logStart {
@@ -205,12 +206,6 @@ func (l *loss) isCurrent(r queueReader) bool {
 	defer l.mu.Unlock()
 	seen, known := l.seen[r]
 	return known && seen == l.count || !known && l.isFull(r)
-}
-
-func (l *loss) isRecent() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.recent
 }
 
 // firstUnseen returns the end of the commit log after the first loss since r last had a valid offset.

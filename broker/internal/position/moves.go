@@ -75,6 +75,7 @@ func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset 
 	if moved {
 		t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
 	} else if offset, rewound = t.repeatMove(r, peerID, h.QueueOffset); !rewound {
+		t.loss.notePull(r, peerID)
 		return 0, protocol.Success
 	}
 	offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
