@@ -242,6 +242,16 @@ func (a *Accounts) HasDeletedUser() bool {
 	return a.userDeleted
 }
 
+// RecordDeletedUser records that another replica of this table has deleted a user. The next save stores that.
+func (a *Accounts) RecordDeletedUser() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.userDeleted {
+		a.userDeleted = true
+		a.Changed()
+	}
+}
+
 // IsSuper reports whether a Super user with that name exists.
 func (a *Accounts) IsSuper(name string) bool { return a.get(name).isSuper() }
 

@@ -4,6 +4,7 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
@@ -148,6 +149,34 @@ func TestUsersAreReplicatedWithoutInternalCredentials(t *testing.T) {
 			if initial != "" {
 				require.NotContains(t, string(client.call(protocol.AuthListUser, "rocketdReplica=true", "").Body), alice.Password)
 			}
+		})
+	}
+}
+
+func TestARebuiltReplicaDoesNotCopyADeletedUserFromAnotherMaster(t *testing.T) {
+	for name, deleted := range map[string]bool{"deleted": true, "never created": false} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), change: func(c *Config) { c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"pw"}` }}}
+				p.serveNames("names:9876", "0.0.0.0:12911")
+				other := p.run(vfs.NewMem(), func(c *Config) { c.BrokerName, c.ListenPort, c.HAListenPort = "other", 12911, 12912 })
+				p.runMaster(vfs.NewMem())
+				time.Sleep(10 * time.Second) // the master has looked for users to copy
+				alice := protocol.UserInfo{Username: "alice", Password: "pw", UserType: "Normal", UserStatus: "enable"}
+				require.NoError(t, other.auth.Accounts.Create(alice, false))
+				if deleted {
+					require.NoError(t, p.master.auth.Accounts.Create(alice, false))
+					require.NoError(t, p.master.auth.Accounts.Delete("alice"))
+				}
+				p.runSlave()
+				time.Sleep(15 * time.Second)
+				require.NoError(t, p.slave.stop())
+				require.NoError(t, p.master.stop())
+				p.runMaster(p.slaveDisk)
+				time.Sleep(10 * time.Second)
+				_, copied := p.master.auth.Accounts.User("alice")
+				require.Equal(t, !deleted, copied)
+			})
 		})
 	}
 }

@@ -33,12 +33,21 @@ func (p *pair) loseConfig() {
 }
 
 // serveNames runs a NameServer that knows the slave.
-func (p *pair) serveNames(addr string) {
+func (p *pair) serveNames(addr string, otherMasters ...string) {
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 100, false)
 	remoting.Handle(mux, protocol.GetBrokerMemberGroup, lane, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
 		c.SetBody([]byte(`{"brokerMemberGroup":{"brokerAddrs":{1:"slave:10911"}}}`))
 		return nil, nil
 	})
+	if len(otherMasters) > 0 {
+		info := protocol.ClusterInfo{BrokerAddrTable: map[string]protocol.BrokerData{}}
+		for _, master := range otherMasters {
+			info.BrokerAddrTable[master] = protocol.BrokerData{Cluster: testConfig().BrokerClusterName, BrokerAddrs: map[int64]string{0: master}}
+		}
+		remoting.Handle(mux, protocol.GetBrokerClusterInfo, lane, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
+			return nil, c.SetJSONBody(info)
+		})
+	}
 	l, err := p.network.Listen("tcp", addr)
 	require.NoError(p.t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -167,6 +167,9 @@ func (s *Service) GetUser(_ context.Context, c *remoting.Call, h *protocol.UserH
 // ListUsers serves AUTH_LIST_USER.
 func (s *Service) ListUsers(_ context.Context, c *remoting.Call, h *protocol.UserFilterHeader) (*protocol.Empty, error) {
 	c.SetStatus(protocol.Success, rpc.UnsetRemark)
+	if _, asked := c.Request().Field(rpc.ExtUserDeleted); asked {
+		return nil, c.SetJSONBody(s.Accounts.HasDeletedUser())
+	}
 	users := s.Accounts.Users(h.Filter)
 	if len(users) == 0 {
 		return nil, nil

@@ -49,7 +49,27 @@ func (m *Manager) replaceAccounts(ctx context.Context, master string, users []by
 		n.Log.Warn().Str("master", master).Msg("the master hides its users' passwords from this slave, so a failover loses new users and passwords; " +
 			"give all Brokers the same innerClientAuthenticationCredentials")
 	}
+	if err := n.fetchUserDeleted(ctx, master, theirs); err != nil {
+		return err
+	}
 	return n.setAccounts(theirs)
+}
+
+// fetchUserDeleted asks a replica whose accounts look new whether it has deleted a user. Without that fact, JoinCluster on
+// this Broker would copy the user back from another master.
+func (n *node) fetchUserDeleted(ctx context.Context, addr string, theirs access.Copy) error {
+	if n.cfg.Credentials.AccessKey == "" || !n.onlyInitialUsers(theirs.Users) || n.Accounts.HasDeletedUser() {
+		return nil
+	}
+	req := request(protocol.AuthListUser)
+	if req.SetField(rpc.ExtUserDeleted, "true"); !n.cfg.ClusterSigns {
+		n.cfg.Credentials.Sign(req)
+	}
+	body, err := n.fetch(ctx, addr, req)
+	if string(body) == "true" {
+		n.Accounts.RecordDeletedUser()
+	}
+	return err
 }
 
 func lacksPassword(u protocol.UserInfo) bool { return u.Password == protocol.HiddenPassword }
@@ -191,6 +211,9 @@ func (n *node) restoreAccounts(ctx context.Context, addr string) error {
 		return nil
 	}
 	theirs, err := n.fetchAccounts(ctx, addr)
+	if err == nil {
+		err = n.fetchUserDeleted(ctx, addr, theirs)
+	}
 	switch {
 	case err == nil:
 		return n.setAccounts(theirs)
