@@ -3,6 +3,7 @@
 package broker
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
+	"rocketd/vfs"
 )
 
 // newResetPair returns a pair whose group G has just been moved from offset 3 to 0, and the consumer's connection.
@@ -138,5 +140,30 @@ func TestAFormerOwnerCommitsNoOffsetFromBeforeALoss(t *testing.T) {
 
 		time.Sleep(3 * time.Minute)
 		require.Equal(t, "5", dial(t, p.master, "10911").commitAndQuery("5 "+clientrelay.RelayedForField+"=10.0.0.9:1"))
+	})
+}
+
+func TestOffsetsAreSavedAtShutdownOnASlowDisk(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := &virtualPair{pair{t: t}}
+		disk := vfs.NewMem()
+		p.master = p.run(disk, func(*Config) {})
+		p.send("T", 1)
+		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+		time.Sleep(time.Minute + time.Second) // between two periodic saves
+		fast := time.Now().Add(12 * time.Second)
+		disk.SetFault(func(op vfs.Op) error {
+			if op.Kind == "sync" && strings.HasPrefix(op.Name, "/store/commitlog") {
+				time.Sleep(time.Until(fast))
+			}
+			return nil
+		})
+		p.send("T", 1)
+		require.Equal(t, "2", dial(t, p.master, "10911").commitAndQuery("2"))
+		require.NoError(t, p.master.stop())
+
+		resp := dial(t, p.run(disk, func(*Config) {}), "10911").call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=0", "")
+		offset, _ := resp.Field("offset")
+		require.Equal(t, "2", offset)
 	})
 }

@@ -234,13 +234,22 @@ func (b *Broker) flushBeforeProgress() error {
 	return b.store.AwaitFlush(context.Background(), b.store.Marks().Appended)
 }
 
+// finalSaveTimeout is how long the save of a table at shutdown is repeated while the commit log's fsync exceeds
+// syncFlushTimeout. No periodic save follows it.
+const finalSaveTimeout = 20 * time.Second
+
 // runTables saves the metadata tables periodically and once more at shutdown, which leaves no journal.
 func (b *Broker) runTables(ctx context.Context) error {
 	defer b.copyOffsetsForDowngrade()
 	jobs := make([]table.Job, len(b.tables))
 	for i, t := range b.tables {
 		jobs[i] = table.Job{Name: t.name, Every: t.saveInterval, Save: func() error {
-			if err := t.save(); !errors.Is(err, store.ErrUnconfirmed) {
+			began := b.clock.Now()
+			err := t.save()
+			for errors.Is(err, store.ErrFlushTimeout) && ctx.Err() != nil && b.clock.Since(began) < finalSaveTimeout {
+				err = t.save()
+			}
+			if !errors.Is(err, store.ErrUnconfirmed) {
 				return err
 			}
 			return nil // not an error: offsets that depend on unreplicated messages are discarded at a failover
