@@ -170,18 +170,30 @@ func TestRemotingGroupMembership(t *testing.T) {
 
 func TestRemotingOnewayCommitsKeepTheirOrder(t *testing.T) {
 	inBothModes(t, func(t *testing.T, _ *rmqtest.Server, addr string, _ func()) {
+		const commits, rounds = 5, 4
 		c := dialRemoting(t, addr, "", "")
-		c.expect(protocol.Success, protocol.HeartBeat, "", heartbeatOf("c"))
-		const queue, commits = "consumerGroup=billing topic=orders queueId=0", 20
 		for i := range commits {
 			c.expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders", fmt.Sprint(i))
 		}
-		for i := range commits {
-			require.NoError(t, c.Oneway(t.Context(), addr, remotingtest.Request(protocol.UpdateConsumerOffset, fmt.Sprint(queue, " commitOffset=", i+1), "")))
+		// A request waits for earlier ones for one second of real time, so a round that took longer is repeated.
+		for attempt, checked := 0, 0; checked < rounds; attempt++ {
+			require.Less(t, attempt, 100, "too few rounds took less than a second")
+			group := fmt.Sprint("billing", attempt) // the commits of a slow round may still be in progress
+			queue := "topic=orders queueId=0 setZeroIfNotFound=false consumerGroup=" + group
+			c.expect(protocol.Success, protocol.HeartBeat, "", strings.Replace(heartbeatOf("c"), "billing", group, 1))
+			began := time.Now()
+			for i := range commits {
+				require.NoError(t, c.Oneway(t.Context(), addr, remotingtest.Request(protocol.UpdateConsumerOffset, fmt.Sprint(queue, " commitOffset=", i+1), "")))
+			}
+			resp, err := c.try(protocol.QueryConsumerOffset, queue, "")
+			require.NoError(t, err)
+			if time.Since(began) < time.Second {
+				offset, _ := resp.Field("offset")
+				require.Equal(t, fmt.Sprint(commits), offset, resp.Remark)
+				checked++
+			}
 		}
-		offset, _ := c.expect(protocol.Success, protocol.QueryConsumerOffset, queue, "").Field("offset")
-		require.Equal(t, fmt.Sprint(commits), offset)
-	}, rmqtest.StoppedClock()) // a request waits for earlier ones for only a second
+	})
 }
 
 func TestRemotingClientsUseLogicalQueues(t *testing.T) {

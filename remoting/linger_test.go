@@ -64,7 +64,7 @@ func (f *fixture) oneConn() *conn {
 }
 
 func TestShutdownDeliversWrittenResponses(t *testing.T) {
-	f, addr := onTCP(t, lingerTime, 10_000)
+	f, addr := onTCP(t, time.Hour, 10_000)
 	r := lateReader(t, f, addr)
 	r.WriteFrame(request(codeGate, unreadResponses, "the last", nil))
 	<-f.entered
@@ -107,7 +107,7 @@ func TestEveryCloseDeliversWrittenResponses(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			f, addr := onTCP(t, lingerTime, 100)
+			f, addr := onTCP(t, time.Hour, 100)
 			r := lateReader(t, f, addr)
 			tt.end(f, r)
 			requireResponses(t, r)

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -189,17 +190,19 @@ func TestSlowFramesTimeOut(t *testing.T) {
 }
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
-	f := newFixture(t, nil)
-	f.server.limits.sweep = 2 * time.Millisecond
-	f.server.limits.idle = 100 * time.Millisecond
-	f.start()
-	silent, early := f.raw(), f.raw()
-	early.WriteFrame(request(codeEcho, 1, "", nil))
-	early.ReadFrame()
-	silent.ExpectClosed()
-	early.ExpectClosed()
-	testkit.Eventually(t, func() bool { return f.closings.Load() == 1 && f.server.Connections() == 0 }, "OnClose runs for the connection that sent a request")
-	require.EqualValues(t, 2, f.server.counts.expired.Load())
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, nil)
+		f.server.limits.sweep = 2 * time.Millisecond
+		f.server.limits.idle = 100 * time.Millisecond
+		f.start()
+		silent, early := f.raw(), f.raw()
+		early.WriteFrame(request(codeEcho, 1, "", nil))
+		early.ReadFrame()
+		silent.ExpectClosed()
+		early.ExpectClosed()
+		testkit.Eventually(t, func() bool { return f.closings.Load() == 1 && f.server.Connections() == 0 }, "OnClose runs for the connection that sent a request")
+		require.EqualValues(t, 2, f.server.counts.expired.Load())
+	})
 }
 
 func TestAPeerThatDoesNotReadGetsBackpressureAndTimesOut(t *testing.T) {

@@ -30,10 +30,10 @@ func TestAnUnreadableBodyClosesOnlyItsTLSConnection(t *testing.T) {
 		call.Attach(&pieces{[][]byte{unreadable}, &f.released})
 		call.Reply(&echoHeader{}, nil)
 	}()
-	_, err = newTLSClient(t).Call(t.Context(), addr, request(codePark, 1, "", nil))
+	_, err = newTLSClient(t).Call(testkit.Context(t), addr, request(codePark, 1, "", nil))
 	require.ErrorIs(t, err, ErrClosed)
 	testkit.Eventually(t, func() bool { return f.released.Load() == 1 }, "the attachment is released")
-	resp, err := newTLSClient(t).Call(t.Context(), addr, request(codeEcho, 2, "still serving", nil))
+	resp, err := newTLSClient(t).Call(testkit.Context(t), addr, request(codeEcho, 2, "still serving", nil))
 	require.NoError(t, err)
 	require.Equal(t, "still serving", text(resp))
 }

@@ -81,7 +81,7 @@ func TestOnePortWithAndWithoutTLS(t *testing.T) {
 		addr, _ := f.secure(mode)
 		plain := NewClient(DefaultClientConfig(), nil, zerolog.Nop(), nil)
 		for c, served := range map[*Client]bool{plain: serves.plain, newTLSClient(t): serves.secure} {
-			resp, err := c.Call(t.Context(), addr, request(codeEcho, 0, "hello", nil))
+			resp, err := c.Call(testkit.Context(t), addr, request(codeEcho, 0, "hello", nil))
 			if !served {
 				require.Error(t, err, mode)
 				continue
@@ -122,7 +122,7 @@ func TestClientAndServerOverTLS(t *testing.T) {
 	f := newFixture(t, nil)
 	addr, written := f.secure(certs.Permissive)
 	c := newTLSClient(t)
-	echo, err := c.Call(t.Context(), addr, request(codeEcho, 0, "sealed", make([]byte, 1<<20)))
+	echo, err := c.Call(testkit.Context(t), addr, request(codeEcho, 0, "sealed", make([]byte, 1<<20)))
 	require.NoError(t, err)
 	require.Equal(t, "sealed", text(echo))
 	require.Len(t, echo.Body, 1<<20)
@@ -130,7 +130,7 @@ func TestClientAndServerOverTLS(t *testing.T) {
 	before := written.Load()
 	many := request(codeAttach, 0, "head", nil)
 	many.SetField("number", strconv.Itoa(20)) // 39 KB in small pieces
-	resp, err := c.Call(t.Context(), addr, many)
+	resp, err := c.Call(testkit.Context(t), addr, many)
 	require.NoError(t, err)
 	require.Len(t, resp.Body, len("head")+20*1000+100*20*19/2)
 	require.EqualValues(t, 1, written.Load()-before, "the TLS records share one write")
