@@ -82,9 +82,17 @@ func (c *cluster) checkRedundancy() error {
 			}
 		}
 	}
-	for _, g := range c.groups {
+	epochs := make([]int, len(c.groups))
+	for i, g := range c.groups {
+		epochs[i] = len(g.epochs)
 		if err := c.checkInSync(g); err != nil {
 			return err
+		}
+	}
+	// Each check takes time, and a new master starts as the only in-sync replica.
+	for i, g := range c.groups {
+		if len(g.epochs) != epochs[i] {
+			return fmt.Errorf("%s was elected during the check", g.master.name)
 		}
 	}
 	return nil
@@ -110,8 +118,13 @@ func (c *cluster) checkInSync(g *group) error {
 			if time.Since(h.process.connected) < metadataPoll {
 				return fmt.Errorf("%s keeps reconnecting to its master", h.name)
 			}
-		} else if _, ok := c.syncStateSet(g)[h.addr()]; !ok {
-			return fmt.Errorf("%s is not in the SyncStateSet", h.name)
+			continue
+		}
+		inSync := c.syncStateSet(g)
+		for _, member := range []*host{h, master} { // without the master, the set is that of its successor
+			if _, ok := inSync[member.addr()]; !ok {
+				return fmt.Errorf("%s is not in the SyncStateSet", member.name)
+			}
 		}
 	}
 	g.replicated = end
