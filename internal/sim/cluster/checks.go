@@ -5,12 +5,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"rocketd/broker/election"
 	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/rpc"
@@ -176,7 +178,7 @@ func (c *cluster) checkStores() {
 			h.holds++
 			h.stop()
 			if err := c.checkOffline(h); err != nil {
-				c.violate(storeDamaged, "rocketd store check on %s: %v", h.name, err)
+				c.violate(storeDamaged, "the store of %s: %v", h.name, err)
 			}
 		})
 		if !settled {
@@ -204,5 +206,14 @@ func (c *cluster) checkOffline(h *host) error {
 			damage = errors.New(f.String())
 		}
 	}, meta.CheckTables)
-	return errors.Join(damage, err)
+	return errors.Join(damage, err, checkEpochs(h.disk))
+}
+
+// checkEpochs verifies that no epoch starts after its successor. Replicas would then miss where their commit logs diverge.
+func checkEpochs(d disk) error {
+	file, err := election.ReadEpochFile(d.files, storeDir+"/election/lineage.json")
+	if err == nil && !slices.IsSortedFunc(file.History, func(a, b election.EpochEntry) int { return cmp.Compare(a.PhyOffset, b.PhyOffset) }) {
+		return fmt.Errorf("the start offsets of the epochs decrease: %+v", file.History)
+	}
+	return err
 }

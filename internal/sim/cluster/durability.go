@@ -7,6 +7,7 @@ package cluster
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -35,6 +36,10 @@ func (c *cluster) checkDurable(r workload.Record) {
 	if current := master.group.master; elected && current != nil && !c.hasRecord(master, r, true) {
 		master = current // a slave has relayed the request
 	}
+	if !r.Delivered {
+		master.group.acknowledged = r
+		c.checkSlavesTrailFsync(master, r.PhyOffset)
+	}
 	required, copies := c.requiredCopies(r), 1
 	for _, h := range master.group.replicas {
 		if copies < required && h != master && c.hasRecord(h, r, elected) {
@@ -42,14 +47,59 @@ func (c *cluster) checkDurable(r workload.Record) {
 		}
 	}
 	flushed := !elected && !c.history.SyncFlush || c.hasRecord(master, r, true)
-	if flushed && copies >= required || slices.ContainsFunc(c.history.Snapshot().Faults, func(f history.Fault) bool {
-		wiped := f.Effect == history.DiskLoss || f.Effect == history.PowerLoss && !elected
-		return wiped && f.Broker == master.group.name && f.Start >= r.Requested || f.Effect == history.Idle && f.End >= r.Requested
-	}) {
+	if flushed && copies >= required || c.mayBeGone(master.group, r) {
 		return
 	}
 	c.violate(notDurable, "%s has responded with the message at offset %d (delivered: %v), which %d of %d required replicas have (fsynced on the master: %v)",
 		master.name, r.PhyOffset, r.Delivered, copies, required, flushed)
+}
+
+// mayBeGone reports whether a fault or retention may have removed r from a replica since its request.
+func (c *cluster) mayBeGone(g *group, r workload.Record) bool {
+	return slices.ContainsFunc(c.history.Snapshot().Faults, func(f history.Fault) bool {
+		wiped := f.Effect == history.DiskLoss || f.Effect == history.PowerLoss && !c.plan.Mode.FailsOver()
+		return wiped && f.Broker == g.name && f.Start >= r.Requested || f.Effect == history.Idle && f.End >= r.Requested
+	})
+}
+
+// checkSyncStateSet verifies that every member of a changed SyncStateSet has the latest acknowledged message, because any
+// of them can be elected. Only with electionVoters are the Broker ids in the log line those of the hosts.
+func (c *cluster) checkSyncStateSet(master *host, line []byte) {
+	g := master.group
+	if c.plan.Mode != history.Elected || g == nil || master != g.master || g.acknowledged.Body == nil {
+		return
+	}
+	var set struct {
+		Brokers []int `json:"brokers"`
+	}
+	if err := json.Unmarshal(line, &set); err != nil || len(set.Brokers) == 0 {
+		c.violate(setup, "the log line of a SyncStateSet has no members: %s", line)
+	}
+	for _, h := range g.replicas {
+		if slices.Contains(set.Brokers, h.id) && !c.hasRecord(h, g.acknowledged, true) && !c.mayBeGone(g, g.acknowledged) {
+			c.violate(notDurable, "%s is in the SyncStateSet without the acknowledged message at offset %d", h.name, g.acknowledged.PhyOffset)
+		}
+	}
+}
+
+// checkSlavesTrailFsync verifies that the slave of a fixed SYNC_FLUSH master has no record from an offset on that the
+// master has not fsynced. After a power loss such a master does not wait for its slave, so the commit logs would diverge.
+func (c *cluster) checkSlavesTrailFsync(master *host, from int64) {
+	if c.plan.Mode.FailsOver() || !c.history.SyncFlush || master != master.group.master || master.process == nil {
+		return
+	}
+	for _, h := range master.group.slaves() {
+		if h.process == nil || !h.process.connected.After(master.process.started) {
+			continue
+		}
+		for at, m := from, c.recordAt(h, from, false); m != nil; m = c.recordAt(h, at, false) {
+			if c.recordAt(master, at, true) == nil {
+				c.violate(notDurable, "%s has the record at offset %d, which %s has not fsynced", h.name, at, master.name)
+				return
+			}
+			at += int64(m.StoreSize)
+		}
+	}
 }
 
 func (c *cluster) requiredCopies(r workload.Record) int {
@@ -64,10 +114,19 @@ func (c *cluster) requiredCopies(r workload.Record) int {
 
 // hasRecord reports whether a host's commit log has r. With fsynced, r must survive a power loss.
 func (c *cluster) hasRecord(h *host, r workload.Record, fsynced bool) bool {
+	m := c.recordAt(h, r.PhyOffset, fsynced)
+	return m != nil && bytes.Contains(r.Body, m.Body)
+}
+
+// recordAt returns the message at an offset of a host's commit log, or nil.
+func (c *cluster) recordAt(h *host, phyOffset int64, fsynced bool) *message.Message {
 	fileSize, _ := strconv.ParseInt(cmp.Or(c.plan.Keys["mappedFileSizeCommitLog"], commitLogFileSize), 10, 64)
-	at := r.PhyOffset % fileSize
-	name := path.Join(c.commitLogDir(h), fmt.Sprintf("%020d", r.PhyOffset-at))
+	at := phyOffset % fileSize
+	name := path.Join(c.commitLogDir(h), fmt.Sprintf("%020d", phyOffset-at))
 	head := h.disk.files.Peek(name, at, 4, fsynced)
 	var m message.Message
-	return head != nil && message.DecodeRecord(h.disk.files.Peek(name, at, int64(message.RecordSize(head)), fsynced), &m) == nil && bytes.Contains(r.Body, m.Body)
+	if head == nil || message.DecodeRecord(h.disk.files.Peek(name, at, int64(message.RecordSize(head)), fsynced), &m) != nil {
+		return nil
+	}
+	return &m
 }

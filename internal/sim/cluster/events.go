@@ -85,6 +85,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 		switch e.event {
 		case plan.Elected:
 			c.elected(h, line)
+		case plan.InSyncChanged:
+			c.checkSyncStateSet(h, line)
 		case eventDiscard:
 			if d := (history.Discard{}); h.group != nil && json.Unmarshal(line, &d) == nil {
 				d.Broker = h.group.name

@@ -76,7 +76,7 @@ func (f *fault) saveCrash() {
 	if f.host.group == nil {
 		f.host = f.group.master
 	}
-	heal := f.slowFsync(f.commitLogDir(f.host), plan.Pick[time.Duration](f.rand, 100, 400, 900)*time.Millisecond, diskOpTimeout)
+	heal := f.slowFsync(f.commitLogDir(f.host), plan.Pick[time.Duration](f.rand, 100, 400, 900, 2000)*time.Millisecond, diskOpTimeout)
 	saved, left := make(chan struct{}), 1+f.rand.IntN(8)
 	remove := f.host.addDiskFault(func(op vfs.Op) error {
 		if op.Kind == opSynced && strings.HasPrefix(op.Name, storeDir+"/config") {

@@ -115,15 +115,22 @@ func (f *fault) failoverLoop() {
 	}
 }
 
-// rejoinCut leaves a master without the response to a change of the SyncStateSet.
+// rejoinCut cuts a master off while it adds a slave to the SyncStateSet, or just after it has added a slow one.
 func (f *fault) rejoinCut() {
 	slave := f.anySlave()
 	f.takeDown(slave)
 	slave.downFor(3*time.Second + f.delay(3000))
-	if f.plan.Mode == history.Controller {
+	slow := f.oneIn(2)
+	if f.host = slave; slow { // the slave then lacks the newest messages whenever the master checks it
+		defer f.slowFsync(f.commitLogDir(slave), plan.Pick[time.Duration](f.rand, 50, 100, 150)*time.Millisecond, eventTimeout)()
+	}
+	switch {
+	case f.plan.Mode == history.Controller:
 		f.awaitEvent(plan.InSyncDecided, eventTimeout)
 		f.duration += 10 * time.Second // the controller then takes the master for dead
-	} else {
+	case slow:
+		f.awaitEvent(plan.InSyncChanged, eventTimeout)
+	default:
 		f.awaitEvent(plan.SlaveConnected, eventTimeout)
 		f.sleep(f.delay(200)) // the master checks the set every 100 ms
 	}

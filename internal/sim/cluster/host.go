@@ -58,6 +58,7 @@ type process struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	started   time.Time
 	pauses    int
 	diskError bool      // it has got an injected error, and so may exit
 	connected time.Time // when it last connected to a master; zero if its commit log has diverged since
@@ -98,7 +99,7 @@ func (h *host) start() {
 	for _, end := range h.onStart {
 		end()
 	}
-	p := &process{host: h, net: h.c.net.Endpoint(h.ip)}
+	p := &process{host: h, started: time.Now(), net: h.c.net.Endpoint(h.ip)}
 	p.fs, p.log = processFS{h.disk.files, p}, zerolog.New(logWriter{p}).Level(zerolog.InfoLevel)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.fs.SetFault(p.beforeDiskOp)

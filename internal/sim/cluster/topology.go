@@ -15,6 +15,7 @@ import (
 	"rocketd/internal/settings"
 	"rocketd/internal/sim/history"
 	"rocketd/internal/sim/plan"
+	"rocketd/internal/sim/workload"
 )
 
 const (
@@ -45,6 +46,8 @@ type group struct {
 	replicated int64           // a commit log offset that all replicas had at the last check
 	// mayDiverge says that the master may lack messages that a slave has and cannot truncate.
 	mayDiverge bool
+	// acknowledged is the message of the latest successful send.
+	acknowledged workload.Record
 }
 
 func (g *group) slaves() []*host {

@@ -127,6 +127,9 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); len(p.Workloads) > 1 && !slices.Contains(p.Workloads, name) {
 		p.Workloads[0] = name
 	}
+	if name := Pick(r, "pop", "pop-latest", "pop-ordered", "reset", "scheduled"); slices.Contains(light, name) && !slices.Contains(p.Workloads, name) {
+		p.Workloads = append(p.Workloads, name)
+	}
 	if r.IntN(16) == 0 {
 		p.Workloads = append(p.Workloads, subset(r, heavy, 1)...)
 	}

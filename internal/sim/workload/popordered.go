@@ -23,9 +23,10 @@ func popOrdered(l *load) {
 }
 
 // processInOrder acknowledges the messages of each queue up to the first failure. The rest stay invisible.
+// The second message fails most often, which leaves a partly acknowledged pop.
 func (c *client) processInOrder(all []*popped) {
 	failed := map[history.Queue]bool{}
-	for _, p := range all {
-		failed[p.Queue] = failed[p.Queue] || c.misbehaves(25) || !c.ack(p)
+	for i, p := range all {
+		failed[p.Queue] = failed[p.Queue] || c.misbehaves(25) || i == 1 && c.misbehaves(3) || !c.ack(p)
 	}
 }

@@ -94,7 +94,13 @@ func (l *load) popPair(step func(c *client, broker string)) {
 	for _, role := range consumerPair {
 		l.spawn(role, func(c *client) {
 			for _, broker := range l.env.Brokers {
-				go c.repeat(c.upTo(time.Millisecond, time.Second), func() { step(c, broker) })
+				go c.repeat(c.upTo(time.Millisecond, time.Second), func() {
+					step(c, broker)
+					// A backlog makes larger batches, and lets a power loss drop the record of a pop but keep its messages.
+					if c.misbehaves(3) {
+						c.sleep(c.upTo(4 * time.Second))
+					}
+				})
 			}
 		})
 	}

@@ -44,7 +44,7 @@ func (t *transactions) run(c *client) {
 	m.Class, m.sysFlag = history.Transactional, message.TranPrepared
 	m.body = fmt.Appendf(nil, "%-32s", m.Subject) // with equal sizes, a new half message can get the offsets of a lost one
 	r := c.send(m)
-	commit := r.ok() && c.sleep(c.upTo(20*time.Millisecond, 9*time.Second)) && !c.oneIn(3)
+	commit := r.ok() && c.sleep(c.upTo(20*time.Millisecond, 9*time.Second, 15*time.Second)) && !c.oneIn(3)
 	if commit {
 		c.record(history.Op{Kind: history.Commit, Subject: m.Subject})
 	}
