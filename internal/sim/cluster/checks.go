@@ -91,7 +91,7 @@ func (c *cluster) checkRedundancy() error {
 			return err
 		}
 	}
-	// Each check takes time, and a new master starts as the only in-sync replica.
+	// Each check takes time, and an election removes replicas from the SyncStateSet.
 	for i, g := range c.groups {
 		if len(g.epochs) != epochs[i] {
 			return fmt.Errorf("%s was elected during the check", g.master.name)

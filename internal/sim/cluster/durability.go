@@ -63,7 +63,7 @@ func (c *cluster) mayBeGone(g *group, r workload.Record) bool {
 }
 
 // checkSyncStateSet verifies that every member of a changed SyncStateSet has the latest acknowledged message, because any
-// of them can be elected. Only with electionVoters are the Broker ids in the log line those of the hosts.
+// of them can be elected. It covers groups with electionVoters, whose Broker ids are those of the hosts.
 func (c *cluster) checkSyncStateSet(master *host, line []byte) {
 	g := master.group
 	if c.plan.Mode != history.Elected || g == nil || master != g.master || g.acknowledged.Body == nil {
@@ -83,7 +83,7 @@ func (c *cluster) checkSyncStateSet(master *host, line []byte) {
 }
 
 // checkSlavesTrailFsync verifies that the slave of a fixed SYNC_FLUSH master has no record from an offset on that the
-// master has not fsynced. After a power loss such a master does not wait for its slave, so the commit logs would diverge.
+// master has not fsynced. After a power loss such a master does not wait for a slave that is down, and they would diverge.
 func (c *cluster) checkSlavesTrailFsync(master *host, from int64) {
 	if c.plan.Mode.FailsOver() || !c.history.SyncFlush || master != master.group.master || master.process == nil {
 		return

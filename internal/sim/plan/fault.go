@@ -37,7 +37,7 @@ const (
 	SaveCrash    Kind = "save-crash"     // the commit log's fsync is slow, and the power fails just after a metadata file is saved
 	LagCrash     Kind = "lag-crash"      // replication of messages or metadata hangs, and then the host crashes
 	FailoverLoop Kind = "failover-loop"  // several masters crash soon after their election, while one replica lags
-	RejoinCut    Kind = "rejoin-cut"     // a master is cut off while it adds a slave to the SyncStateSet
+	RejoinCut    Kind = "rejoin-cut"     // a master is cut off while it adds a slave to the SyncStateSet, or just afterwards
 	Pause        Kind = "pause"
 	Isolate      Kind = "isolate" // from all servers, and sometimes from the clients
 	OneWay       Kind = "one-way"
