@@ -141,14 +141,14 @@ func (c *cluster) signal(event plan.Event, source *host) {
 	})
 }
 
-// awaitEvent returns the next host with the event, or nil after the timeout.
-func (c *cluster) awaitEvent(event plan.Event, timeout time.Duration) (source *host) {
+// awaitEvent returns the next host with the event, or nil after eventTimeout.
+func (c *cluster) awaitEvent(event plan.Event) (source *host) {
 	w := watcher{event, make(chan *host, 1)}
 	c.watchers = append(c.watchers, w)
 	c.unlocked(func() {
 		select {
 		case source = <-w.source:
-		case <-time.After(timeout):
+		case <-time.After(eventTimeout):
 		}
 	})
 	return source

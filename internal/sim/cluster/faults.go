@@ -63,7 +63,7 @@ func (c *cluster) inject(planned plan.Fault) {
 	f := &fault{cluster: c, group: c.groups[planned.Group], duration: ms(planned.ForMs), rand: plan.Rand(planned.Seed, "fault")}
 	var source *host
 	if planned.On != "" {
-		source = c.awaitEvent(planned.On, eventTimeout)
+		source = c.awaitEvent(planned.On)
 		c.sleep(f.delay(0, 20, 300, 3000))
 	}
 	candidates := map[plan.Target][]*host{plan.Slave: f.group.slaves(), plan.NameServer: c.nameServers,

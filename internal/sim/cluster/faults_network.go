@@ -126,12 +126,12 @@ func (f *fault) rejoinCut() {
 	}
 	switch {
 	case f.plan.Mode == history.Controller:
-		f.awaitEvent(plan.InSyncDecided, eventTimeout)
+		f.awaitEvent(plan.InSyncDecided)
 		f.duration += 10 * time.Second // the controller then takes the master for dead
 	case slow:
-		f.awaitEvent(plan.InSyncChanged, eventTimeout)
+		f.awaitEvent(plan.InSyncChanged)
 	default:
-		f.awaitEvent(plan.SlaveConnected, eventTimeout)
+		f.awaitEvent(plan.SlaveConnected)
 		f.sleep(f.delay(200)) // the master checks the set every 100 ms
 	}
 	f.healLater(f.group.master.cutOff("all servers", isServer))
