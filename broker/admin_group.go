@@ -93,7 +93,7 @@ func (b *Broker) deleteGroup(ctx context.Context, c *remoting.Call, req *protoco
 	var err error
 	if len(topics) > 0 { // a tombstone keeps the group's in-flight POP messages from reaching a new group of that name
 		marks := b.store.Marks()
-		err = b.topics.Remove(popservice.GroupTombstone(req.GroupName), marks.Min, marks.Appended)
+		err = b.topics.Remove(popservice.GroupTombstone(req.GroupName), b.tombstonesFrom(), marks.Appended)
 	}
 	b.replication.Features().Forget(func(group, _ string) bool { return group == req.GroupName }) // first, so that no ack commits again
 	b.offsets.DeleteGroup(req.GroupName)

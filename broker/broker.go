@@ -48,6 +48,7 @@ import (
 	"rocketd/broker/meta"
 	"rocketd/broker/stats"
 	"rocketd/broker/txn"
+	"rocketd/internal/archive"
 	"rocketd/internal/diagnostics"
 	"rocketd/link"
 	"rocketd/protocol"
@@ -89,6 +90,9 @@ type Deps struct {
 
 	// ExtendReport lets other components of the process add to the report for mqadmin doctor. It may be nil.
 	ExtendReport func(*diagnostics.BrokerReport)
+
+	// OpenBucket connects the archive to S3. If it is nil, archiveUrl must be a directory.
+	OpenBucket func(archive.Bucket) (archive.Objects, error)
 
 	// Meaningless lists the Java configuration keys that rocketd ignores. A request that sets one succeeds, as in Java.
 	Meaningless []string
@@ -149,6 +153,7 @@ type Broker struct {
 	consumption  *consumption.Observer
 	drain        *drain.Service
 	balance      *balance.Tracker
+	archive      *archive.Archive
 
 	storeHost netip.AddrPort // this Broker's advertised address, stored in every message
 	props     brokerProps
@@ -251,6 +256,9 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 		Remoting: b.client, Clock: b.clock, NameServers: b.registrar, RandomInt: b.rand.Int32N,
 	})
 	b.newTables(&cfg, bloom)
+	if b.archive, err = b.newArchive(&cfg); err != nil {
+		return nil, err
+	}
 	b.balance = b.newBalance()
 	b.drain = b.newDrain(&cfg)
 	b.replication = b.newReplication(&cfg, epoch, links)

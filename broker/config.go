@@ -43,6 +43,7 @@ type Config struct {
 	TopicSettings
 	SendSettings
 	RepeatSettings
+	ArchiveSettings
 	ConsumerSettings
 	AssignmentSettings
 	PullSettings
@@ -113,6 +114,7 @@ func DefaultConfig() Config {
 		TopicSettings:       defaultTopicSettings(),
 		SendSettings:        defaultSendSettings(),
 		RepeatSettings:      defaultRepeatSettings(),
+		ArchiveSettings:     defaultArchiveSettings(),
 		ConsumerSettings:    defaultConsumerSettings(),
 		AssignmentSettings:  defaultAssignmentSettings(),
 		PullSettings:        defaultPullSettings(),
@@ -167,7 +169,7 @@ func (c *Config) Validate() error {
 	_, updaters := c.namesrvAddrUpdaters()
 	_, _, addrs := registrar.ParseBrokerAddr(c.BrokerAddr, c.ListenPort)
 	if err := errors.Join(updaters, addrs, c.validateSupported(), c.validateControllerMode(), c.validateDLedger(),
-		c.validateTimer(), c.validateLimits(), c.validateDedup()); err != nil {
+		c.validateTimer(), c.validateLimits(), c.validateDedup(), c.validateArchive()); err != nil {
 		return err
 	}
 	_, err := filter.NewBloom(c.MaxErrorRateOfBloomFilter, c.ExpectConsumerNumUseFilter)

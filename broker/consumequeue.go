@@ -26,7 +26,8 @@ const (
 )
 
 func (b *Broker) consumeQueue(_ context.Context, c *remoting.Call, h *protocol.ConsumeQueueHeader) (*protocol.Empty, error) {
-	first, end, ok := b.store.QueueRange(h.Topic, h.QueueID)
+	first, _, _ := b.store.QueueRangeWithUnconfirmed(h.Topic, h.QueueID) // archived messages have no entries, and expired ones do
+	_, end, ok := b.store.QueueRange(h.Topic, h.QueueID)
 	if !ok {
 		return nil, protocol.Errorf(protocol.SystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}

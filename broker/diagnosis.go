@@ -69,7 +69,7 @@ func (b *Broker) addDiagnostics(c *remoting.Call, runtimeInfo map[string]string)
 	b.subscriptions.Report(report)
 	report.Consumption, report.Replies = b.consumption.Report(), b.replies.Report(b.clock.Now())
 	report.VIPChannel = b.cfg.Load().ListenPort > 2
-	report.ReplicationError = b.replication.SlaveError()
+	report.ReplicationError, report.Archive = b.replication.SlaveError(), b.archive.Report()
 	if b.timer != nil {
 		if dueMs := b.timer.State().DueMs; dueMs > 0 {
 			report.TimerOverdueMs = max(b.nowMs()-dueMs, 0)

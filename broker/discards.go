@@ -22,7 +22,8 @@ import (
 func (b *Broker) newBalance() *balance.Tracker {
 	return balance.New(balance.Deps{
 		Clock: b.clock, Offsets: b.offsets, Discard: b.diagnosis.Discard, Redeliver: b.diagnosis.Anomaly, Tracks: b.hasBalance,
-		LogStart:     func() int64 { return b.store.Marks().Min },
+		LogStart: func() int64 { return b.store.Marks().Min },
+		Expires:  b.expiresWithoutDeletion(), ExpiredWhileDown: b.expiredWhileDown(), RangesKnown: b.archive.Known,
 		Unsubscribed: func(group, topic string) bool { return b.monitor.Unsubscribed(group, topic) },
 		Rewound: func(q pop.Queue, offset int64) {
 			b.diagnosis.Rewind(q.Topic, q.Group, q.QueueID, offset)

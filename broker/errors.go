@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 
+	"rocketd/internal/archive"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/store"
@@ -26,7 +27,7 @@ func responseCode(err error) int32 {
 		return protocol.LMQQuotaExceeded
 	case errors.Is(err, store.ErrPageCacheBusy):
 		return protocol.SystemBusy
-	case errors.Is(err, store.ErrNotWriteable), errors.Is(err, store.ErrClosed):
+	case errors.Is(err, store.ErrNotWriteable), errors.Is(err, store.ErrClosed), errors.Is(err, archive.ErrUnavailable):
 		return protocol.ServiceNotAvailable
 	case errors.Is(err, store.ErrFlushTimeout):
 		return protocol.FlushDiskTimeout
@@ -36,6 +37,9 @@ func responseCode(err error) int32 {
 
 // putError counts a failed write to the store and returns the error for the client.
 func (b *Broker) putError(err error) error {
+	if errors.Is(err, archive.ErrUnavailable) { // a pop has failed before its write
+		return b.readError(err)
+	}
 	b.stats.PutFailed.Add(1)
 	switch code := responseCode(err); code {
 	case protocol.LMQQuotaExceeded:

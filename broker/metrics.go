@@ -16,6 +16,7 @@ import (
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/pop"
+	"rocketd/internal/archive"
 	"rocketd/remoting"
 )
 
@@ -56,5 +57,6 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 	m.Add(b.lite.Collect, &lite.Metrics)
 	m.Add(b.diagnosis.CollectDiscards, &diagnosis.DiscardMetrics)
 	m.Add(b.dedup.Collect, &dedup.Metrics)
+	m.Add(b.archive.Collect, &archive.Metrics)
 	return m
 }

@@ -154,7 +154,13 @@ func (b *Broker) storedMessage(field string, oneOf protocol.Actions, parseOffset
 			return nil, protocol.Errorf(protocol.SystemError, "%s=%.64q is not a valid message offset or id", field, text)
 		}
 		m, err := b.store.Message(phyOffset)
-		if errors.Is(err, store.ErrNotFound) || err == nil && !b.isQueued(m) {
+		if err == nil && !b.isQueued(m) {
+			err = store.ErrNotFound
+		}
+		if errors.Is(err, store.ErrNotFound) && phyOffset < b.store.Marks().Min {
+			m, err = b.verifiedMessage(phyOffset) // from the archive, which has no forged records
+		}
+		if errors.Is(err, store.ErrNotFound) {
 			return nil, protocol.Errorf(protocol.SystemError, noRecord+"%d", phyOffset)
 		}
 		if err != nil {

@@ -81,6 +81,7 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Parked: b.parked, Stats: b.stats,
 		Clock: b.clock, Log: b.deps.Log.With().Str("part", "pop").Logger(), Random: b.rand.Int32N,
 
+		Retained: b.archive.Retained, Archived: b.archivedMessage,
 		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroup, Reject: b.rejectPop,
 		AckLite: func(h *protocol.AckHeader) error { return b.lite.Ack(h) },
 		ChangeLite: func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, error) {

@@ -158,6 +158,9 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	b.commitWithPull(h, p)
 	status := pullStatus(batch.Status)
 	code := pullCode(status, h.QueueOffset)
+	if batch.Status == store.OffsetTooSmall && b.expiryMs(h.Topic) > 0 {
+		code = protocol.PullRetryImmediately // PULL_OFFSET_MOVED stops a consumer for 10 s or more, in which the next messages expire
+	}
 	if code == protocol.PullOffsetMoved && !cfg.OffsetCheckInSlave {
 		code = b.replication.OffsetMovedCode()
 	}

@@ -51,7 +51,11 @@ func (b *Broker) queryMessage(_ context.Context, c *remoting.Call, h *protocol.Q
 			return b.confirmDurable(c, body, result)
 		}
 	}
-	c.SetStatus(protocol.QueryNotFound, "can not find message, maybe time range not correct")
+	remark := "can not find message, maybe time range not correct"
+	if b.archive.InUse() && b.archivePolicy(h.Topic).ReserveHours > 0 {
+		remark += "; archived messages are not searched by key"
+	}
+	c.SetStatus(protocol.QueryNotFound, remark)
 	return result, nil
 }
 
@@ -82,6 +86,9 @@ func (b *Broker) messagesByKey(h *protocol.QueryMessageHeader, unique bool, limi
 		if string(message.RecordTopic(rec)) != h.Topic {
 			continue // hash collision with another topic, which the sender may have no permission to read
 		}
+		if b.hasExpired(rec) {
+			continue
+		}
 		if len(body) > 0 && len(body)+len(rec) > maxQueryBytes {
 			break
 		}
@@ -95,7 +102,7 @@ const noRecord = "can not find message by the offset, "
 
 func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.Empty, error) {
 	rec, err := b.store.VerifiedRecord(h.PhyOffset)
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, store.ErrNotFound) || err == nil && b.hasExpired(rec) {
 		return nil, protocol.Errorf(protocol.SystemError, noRecord+"%d", h.PhyOffset)
 	}
 	if err != nil {

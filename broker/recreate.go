@@ -28,12 +28,12 @@ func (b *Broker) removeQueues(topic string) error {
 	// A topic without queues needs a tombstone too if it may have delayed or scheduled messages, or if the slaves
 	// may have its queues, because a failover has undone an earlier deletion on this Broker.
 	if marks := b.store.Marks(); !b.store.HasQueues(topic) && (b.replication.ConfirmsWrites() && marks.Appended > 0 || b.hasWaitingBefore(marks.Appended)) {
-		if err := b.topics.Remove(topic, marks.Min, marks.Appended); err != nil {
+		if err := b.topics.Remove(topic, b.tombstonesFrom(), marks.Appended); err != nil {
 			return err
 		}
 	}
 	return b.store.DeleteTopicQueues(topic, func(logEnd int64) error {
-		return b.topics.Remove(topic, b.store.Marks().Min, logEnd)
+		return b.topics.Remove(topic, b.tombstonesFrom(), logEnd)
 	})
 }
 

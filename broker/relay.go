@@ -17,6 +17,7 @@ import (
 	"rocketd/broker/session"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/archive"
 	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
@@ -44,7 +45,9 @@ func (b *Broker) consumeDirectly(ctx context.Context, c *remoting.Call, h *proto
 		return nil, protocol.Errorf(protocol.SystemError, "msgId %q is not the id of a stored message: %v", h.MsgID, err)
 	}
 	rec, err := b.store.VerifiedRecord(phyOffset)
-	if err != nil {
+	if errors.Is(err, archive.ErrUnavailable) {
+		return nil, b.readError(err)
+	} else if err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "no message is stored under msgId %s", h.MsgID)
 	}
 	req := protocol.Command{Fields: append([]protocol.Field(nil), c.Request().Fields...)}

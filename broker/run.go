@@ -94,6 +94,7 @@ func (b *Broker) startServices(g *run.Group) {
 	g.Go(stageServices, "lite", b.lite.Run)
 	g.Go(stageServices, "positions", b.positions.Run)
 	g.Go(stageServices, "balance", b.balance.Run)
+	g.Go(stageServices, "archive", b.archive.Run)
 	g.Go(stageServices, "stats", b.stats.Run)
 	g.Go(stageServices, "history", b.history.Run)
 	g.Go(stageServices, "put latency", b.monitor.Run)
@@ -138,6 +139,7 @@ func (b *Broker) open() error {
 		OnFlush:  b.replication.OnFlush, OnQueueRecreated: b.replication.OnQueueRecreated,
 
 		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, RepairsUnsaved: b.replication.RepairsUnsaved,
+		ExpiryMs: b.expiryMs, Archive: b.archive,
 
 		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot, Reopens: b.lifecycle.restarts,
 	})

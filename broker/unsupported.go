@@ -36,12 +36,15 @@ func (b *Broker) warnOfAttributes(topic *protocol.TopicConfig) {
 			b.log.Warn().Str("topic", topic.TopicName).Msg(text)
 		}
 	}
-	reserveTime := topic.Attributes[attribute.ReserveTime]
+	reserveHours, expirySeconds := numberAttribute(topic, attribute.ReserveTime), numberAttribute(topic, attribute.ExpireAfter)
 	warn(topic.Attributes[attribute.QueueType] == attribute.BatchQueue, "queue.type=BatchCQ is not supported: sends to this topic are rejected")
 	warn(topic.Attributes[attribute.CleanupPolicy] == attribute.Compaction,
 		"cleanup.policy=COMPACTION is not supported: messages of this topic are not compacted and expire after fileReservedTime")
 	warn(topic.Attributes[attribute.MessageType] == attribute.Lite && !b.cfg.Load().LightQueuesEnabled(),
 		"message.type=LITE: sends are stored in this topic, but lite consumers cannot subscribe without enableLmq=true and enableMultiDispatch=true")
-	warn(reserveTime != "" && reserveTime != "-1",
-		"reserve.time has no effect, because tiered storage is not supported: fileReservedTime sets the retention of all topics")
+	warn(reserveHours > 0 && reserveHours < int64(b.cfg.Load().FileReservedTime),
+		"reserve.time is below fileReservedTime, and does not shorten the retention; expire.after.seconds does")
+	warn(reserveHours+expirySeconds != 0 && b.keptWithoutTopic(topic.TopicName), "reserve.time and expire.after.seconds have no effect on a system topic")
+	warn(reserveHours+expirySeconds != 0 && topic.Attributes[attribute.MessageType] == attribute.Lite,
+		"reserve.time and expire.after.seconds have no effect on lite consumers, which read light queues")
 }

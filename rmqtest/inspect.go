@@ -62,7 +62,8 @@ func (s *Server) Messages(topic string) []Message {
 	var records []*message.Message
 	for _, queue := range st.Queues(topic) {
 		low, high, _ := st.QueueRange(topic, queue)
-		for offset := low; offset < high; offset++ {
+		inLog, _, _ := st.QueueRangeWithUnconfirmed(topic, queue)
+		for offset := max(low, inLog); offset < high; offset++ {
 			phyOffset, _, _, _ := st.TagsCodeAt(topic, queue, offset)
 			m, err := st.Message(phyOffset)
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // VerifiedRecord is like Record, for an untrusted offset sent by a client. It also returns ErrNotFound for a forged
-// record that is embedded in another record.
+// record that is embedded in another record. Unlike Record, it reads the archive too.
 func (s *Store) VerifiedRecord(phyOffset int64) ([]byte, error) { return s.readRecord(phyOffset, true) }
 
 // isQueued reports whether a consume queue entry points to v, which proves that v is not embedded in another record.

@@ -68,7 +68,8 @@ func (s *Store) visibleEnd(q *queue) int64 {
 	return q.search(from, end, hidden)
 }
 
-// QueueRangeWithUnconfirmed is like QueueRange, but includes the messages beyond the confirm offset.
+// QueueRangeWithUnconfirmed is like QueueRange, but covers exactly the commit log: it includes expired messages and
+// those beyond the confirm offset, and excludes archived ones.
 func (s *Store) QueueRangeWithUnconfirmed(topic string, queueID int32) (min, max int64, ok bool) {
 	q := s.queues.get(topic, queueID)
 	if q == nil {

@@ -19,7 +19,9 @@ func (s *Store) Estimate(topic string, queueID int32, from, to int64, matchTags 
 	if q == nil {
 		return 0
 	}
-	from = max(from, q.min.Load())
+	in := s.reachOf(q)
+	archived := max(min(to, in.local.First)-max(from, in.first), 0) // they are not sampled
+	from = max(from, in.first, in.local.First)
 	scratch := getScratches.Get().(*getScratch)
 	defer getScratches.Put(scratch)
 	at, matching := from, int64(0)
@@ -39,10 +41,10 @@ func (s *Store) Estimate(topic string, queueID int32, from, to int64, matchTags 
 		return nil
 	})
 	switch {
-	case at >= to:
+	case at >= to && archived == 0:
 		return matching
 	case at == from:
-		return to - from
+		return max(to-from, 0) + archived
 	}
-	return int64(float64(matching) / float64(at-from) * float64(to-from))
+	return int64(float64(matching) / float64(at-from) * float64(to-from+archived))
 }

@@ -206,7 +206,7 @@ func (s *Store) Get(r GetRequest) (*Batch, error) {
 		switch {
 		case err == nil:
 			return b, nil
-		case errors.Is(err, errHealed) && tries < 10:
+		case (errors.Is(err, errHealed) || errors.Is(err, errTrimmed)) && tries < 10:
 		case r.NoWait:
 			return nil, err
 		default:
@@ -229,7 +229,8 @@ func (s *Store) get(r *GetRequest) (*Batch, error) {
 		s.gets.miss.Add(1)
 		return b, nil
 	}
-	b.MinOffset, b.MaxOffset = q.min.Load(), s.visibleEnd(q)
+	in := s.reachOf(q)
+	b.MinOffset, b.MaxOffset = in.first, s.visibleEnd(q)
 	switch {
 	case b.MaxOffset == 0:
 		b.Status, b.NextOffset = NoMessageInQueue, s.corrected(r.Offset, 0)
@@ -239,8 +240,15 @@ func (s *Store) get(r *GetRequest) (*Batch, error) {
 		b.Status = OffsetOverflowOne
 	case r.Offset > b.MaxOffset:
 		b.Status, b.NextOffset = OffsetOverflowBadly, s.corrected(r.Offset, b.MaxOffset)
+	case r.Offset < in.local.First:
+		if err := vfs.Guard(func() error { return s.collectArchived(in, r, b) }); err != nil {
+			return nil, err
+		}
 	default:
 		err := vfs.Guard(func() error { return s.collect(q, r, b) })
+		if s.deps.Archive.InUse() && s.log.minOffset() != in.local.LogStart {
+			err = errTrimmed
+		}
 		if errors.Is(err, vfs.ErrFault) && b.Count > 0 {
 			err = nil // return the records before the unreadable one
 		}
@@ -448,6 +456,9 @@ func (s *Store) readRecord(phyOffset int64, verify bool) ([]byte, error) {
 		rec, err = s.record(phyOffset, verify)
 		return err
 	})
+	if verify && errors.Is(err, ErrNotFound) {
+		return s.archivedRecord(phyOffset)
+	}
 	return rec, err
 }
 

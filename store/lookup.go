@@ -12,13 +12,14 @@ import (
 	"rocketd/vfs"
 )
 
-// QueueRange returns the min offset and the exclusive max offset that clients can read in a consume queue.
+// QueueRange returns the min offset and the exclusive max offset that clients can read in a consume queue. The range
+// includes archived messages, and excludes expired ones.
 func (s *Store) QueueRange(topic string, queueID int32) (min, max int64, ok bool) {
 	q := s.queues.get(topic, queueID)
 	if q == nil {
 		return 0, 0, false
 	}
-	return q.min.Load(), s.visibleEnd(q), true
+	return s.reachOf(q).first, s.visibleEnd(q), true
 }
 
 // AtTail reports whether the messages from offset to the end of a queue are at most 32, take at most maxBytes, and are so
@@ -41,7 +42,7 @@ func (s *Store) AtTail(topic string, queueID int32, offset int64, maxBytes int) 
 	for _, u := range entries[:n] {
 		maxBytes -= int(u.size)
 	}
-	return maxBytes >= 0 && s.log.hot(entries[0].phyOffset)
+	return maxBytes >= 0 && s.log.hot(entries[0].phyOffset) && (entries[0].phyOffset >= s.log.minOffset() || !s.deps.Archive.InUse())
 }
 
 // Queues returns the sorted queue ids of a topic in the store.
@@ -75,11 +76,16 @@ func (s *Store) TagsCodeAt(topic string, queueID int32, offset int64) (phyOffset
 	return u.phyOffset, u.size, u.tagsCode, true
 }
 
-// StoreTime returns the store time of the message at a queue offset.
+// StoreTime returns the store time of the message at a queue offset. For an archived message it may be an estimate.
 func (s *Store) StoreTime(topic string, queueID int32, offset int64) (int64, bool) {
 	q := s.queues.get(topic, queueID)
 	if q == nil {
 		return 0, false
+	}
+	if s.deps.Archive.InUse() {
+		if local := s.localPart(q); offset < local.First {
+			return s.deps.Archive.StoreTime(local, offset)
+		}
 	}
 	u, err := s.verifiedEntry(q, offset)
 	if err != nil || u.isBlank() {
@@ -125,9 +131,9 @@ func (s *Store) OffsetByTime(topic string, queueID int32, tsMs int64, upper bool
 		t, ok := s.storeTimeAt(u.phyOffset) // ok is false if retention has deleted the record, which then counts as too old
 		return ok && (t > tsMs || t == tsMs && !upper)
 	}
-	first := q.min.Load()
-	at := first // the result so far: the queue offset after the last message known to be too old
-	for from, to := first, s.visibleEnd(q); from < to; {
+	in := s.reachOf(q)
+	at := max(in.first, in.local.First) // the result so far: the queue offset after the last message known to be too old
+	for from, to := at, s.visibleEnd(q); from < to; {
 		middle := from + (to-from)/2
 		offset, u, err := s.lastMessage(q, from, middle)
 		switch {
@@ -141,10 +147,19 @@ func (s *Store) OffsetByTime(topic string, queueID int32, tsMs int64, upper bool
 			at, from = offset+1, middle+1
 		}
 	}
+	if in.tiered && s.log.minOffset() != in.local.LogStart {
+		return s.OffsetByTime(topic, queueID, tsMs, upper)
+	}
+	if at == in.local.First && in.first < at && (tsMs <= s.EarliestStoreTime() || s.EarliestStoreTime() < 0) {
+		var err error
+		if at, err = s.archivedOffsetByTime(in, tsMs, upper); err != nil {
+			return 0, err
+		}
+	}
 	if upper {
 		at--
 	}
-	return max(at, first), nil
+	return max(at, in.first), nil
 }
 
 // lastMessage returns the last entry in [from, at] whose record is not lost, and its offset, which is below from if

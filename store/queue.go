@@ -82,6 +82,8 @@ type queue struct {
 	end  atomic.Int64          // max offset; written under the append lock, read without a lock
 	head atomic.Pointer[chunk] // oldest chunk of entries in memory; earlier entries are only in the files
 
+	expiry atomic.Pointer[expiry] // nil unless the topic has had expire.after.seconds
+
 	written    int64 // under the dispatch lock: entries below this offset are in the files
 	scannedEnd int64 // recovery only: queue offset after the last scanned record; -1 if none
 	listedEnd  int64 // recovery only: max offset according to the queue list; -1 without a valid list

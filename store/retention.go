@@ -49,6 +49,7 @@ func (s *Store) runRetention(ctx context.Context) error {
 				s.deps.Log.Error().Err(err).Msg("failed to delete expired store files; retrying")
 			}
 		}
+		s.tickArchive(cfg, pressure)
 		if cfg.CleanResourceInterval != interval {
 			interval = cfg.CleanResourceInterval
 			tick.Reset(ms(interval))
@@ -65,12 +66,17 @@ type pressure struct {
 	// excessBytes is how much must be freed, even by deleting unexpired files: the usage above
 	// diskSpaceCleanForciblyRatio, or the size of a write that finds no space.
 	excessBytes int64
+	// archiveBytes is how much of the commit log should be archived now, because it may soon be in excess.
+	archiveBytes int64
 }
 
 // retentionState is used only by the retention goroutine.
 type retentionState struct {
 	pinned  []*segment // deleted segments that a reader may still have pinned
 	keptEnd int64      // end of the last expired segment that was logged as kept for its waiting messages
+
+	awaitsArchive  bool // this round has found a segment with messages that are not archived yet
+	freedInArchive bool // this round has deleted archive objects
 }
 
 // checkDisk compares the disk usage of the commit log and consume queue partitions with the configured ratios. Messages
@@ -105,7 +111,8 @@ func (s *Store) checkDisk(cfg *Config) pressure {
 	if goal := min(warning, forced); ratio > goal {
 		excess = max(excess, -bytesBelow(used, goal), 1)
 	}
-	return pressure{high: ratio > maxUsed || excess > 0, excessBytes: max(excess-s.retention.pinnedBytes(), 0)}
+	return pressure{high: ratio > maxUsed || excess > 0, excessBytes: max(excess-s.retention.pinnedBytes(), 0),
+		archiveBytes: max(-bytesBelow(used, min(maxUsed, forced-archiveLead)), excess)}
 }
 
 // clean runs one retention round.
@@ -116,11 +123,12 @@ func (s *Store) clean(ctx context.Context, cfg *Config, p pressure) error {
 		s.manualCleans.Add(-1)
 	}
 	if manual || p.high || slices.Contains(hours, s.deps.Clock.Now().Hour()) {
+		s.retention.freedInArchive = false
 		n, err := s.dropSegments(ctx, cfg, p.excessBytes, manual || p.high)
 		if err != nil {
 			return err
 		}
-		if n == 0 && p.high {
+		if n == 0 && p.high && !s.retention.freedInArchive && s.shrinkArchive(ctx, cfg, p.excessBytes, true) == p.excessBytes {
 			s.deps.Log.Warn().Msg("disk usage is high, but no commit log file is eligible for deletion")
 		}
 	}
@@ -133,7 +141,7 @@ func (s *Store) clean(ctx context.Context, cfg *Config, p pressure) error {
 // kept for another day (overdue.go).
 func (s *Store) dropSegments(ctx context.Context, cfg *Config, excessBytes int64, requested bool) (dropped int, err error) {
 	reserved := int64(cfg.FileReservedTime) * time.Hour.Milliseconds()
-	segs := s.log.segments()
+	segs, archiveDeadline := s.log.segments(), s.deps.Clock.Now().Add(archiveWait)
 	for i := 0; i < len(segs)-1 && dropped < max(cfg.DeleteFileBatchMax, 1); i++ {
 		seg := segs[i]
 		// A DLedger log also keeps its newest entry, from which the next one gets its index.
@@ -145,8 +153,11 @@ func (s *Store) dropSegments(ctx context.Context, cfg *Config, excessBytes int64
 			return dropped, err
 		}
 		postponed := s.postponeDeletion(seg, age-reserved, requested)
+		if age < reserved {
+			excessBytes = s.shrinkArchive(ctx, cfg, excessBytes, false)
+		}
 		forced := excessBytes > 0 && cfg.CleanFileForciblyEnable
-		if !forced && (age < reserved || postponed) || s.keepForWaiting(seg, forced) {
+		if !forced && (age < reserved || postponed) || s.keepForWaiting(seg, forced) || s.keepForArchive(ctx, seg, forced, archiveDeadline) {
 			break
 		}
 		// The copies of delivered and rolled messages must be durable before their originals are deleted. On a nearly full
@@ -249,6 +260,7 @@ func (s *Store) trimToLog(ctx context.Context, cfg *Config) error {
 		return err
 	}
 	s.cleanedBelow = logMin
+	s.trimmedTo.Store(logMin)
 	return nil
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/archive"
 	"rocketd/internal/notify"
 	"rocketd/internal/run"
 	"rocketd/vfs"
@@ -71,6 +72,10 @@ type Deps struct {
 	RepairsUnsaved func() bool
 	// OnQueueRecreated is called by AppendRaw before it replaces a queue that the master has recreated. It may be nil.
 	OnQueueRecreated func(topic string, queueID int32)
+	// ExpiryMs returns the age at which clients no longer see a topic's messages, or 0. It must not block, and may be nil.
+	ExpiryMs func(topic string) int64
+	// Archive keeps messages beyond the commit log. The caller runs it. It may be nil.
+	Archive *archive.Archive
 }
 
 // Arrival describes a message that has just become readable.
@@ -124,7 +129,8 @@ type Store struct {
 	deletedFiles atomic.Int64
 	overdue      overdue
 	retention    retentionState
-	cleanedBelow int64 // retention goroutine only: queues and index are trimmed up to this commit log offset
+	cleanedBelow int64        // retention goroutine only: queues and index are trimmed up to this commit log offset
+	trimmedTo    atomic.Int64 // the min offsets of all queues are up to date for this start of the commit log
 	startMs      int64
 	lost         losses
 	ran          atomic.Bool // Run was called
@@ -202,6 +208,9 @@ func open(cfg Config, deps Deps, cacheLost bool) (*Store, error) {
 	s.backUpProgress()
 	s.checkDisk(s.config())
 	s.register(s.deps.Metrics)
+	if s.trimmedTo.Store(s.log.minOffset()); s.deps.Archive != nil {
+		s.deps.Archive.Open(archiveLog{s}, s.Files())
+	}
 	return s, nil
 }
 

@@ -68,6 +68,8 @@ type Deps struct {
 	Known func(c *Checkpoint) bool
 	// Fetch gets a message of another Broker's checkpoint from that Broker, or nil if it no longer exists.
 	Fetch func(c *Checkpoint, offset int64) (*message.Message, error)
+	// Archived gets a message that the commit log no longer has, or nil if the archive lacks it too. It may be nil.
+	Archived func(topic string, queueID int32, offset int64) (*message.Message, error)
 	// Retry stores a message in the retry topic of a checkpoint's group.
 	Retry func(c *Checkpoint, m *message.Message) error
 	// Redelivered, which may be nil, is called with an ack for the messages of a checkpoint that Retry has stored.
@@ -292,6 +294,9 @@ func (s *Service) revive(c *Checkpoint, offset int64) error {
 		return s.Retry(c, redelivery(c, m))
 	}
 	m, err := s.message(c.Topic, c.QueueID, offset)
+	if m == nil && err == nil && s.Archived != nil {
+		m, err = s.Archived(c.Topic, c.QueueID, offset)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -63,6 +63,7 @@ func (p *process) isolate(cfg *broker.Config, o *options) (err error) {
 		return errors.New("--ephemeral runs a single master: remove brokerRole=SLAVE, electionVoters, enableControllerMode and enableDLegerCommitLog")
 	}
 	cfg.StorePathRootDir, cfg.StorePathCommitLog, cfg.ReadOnlyCommitLogStorePaths = filepath.Join(p.home, "store"), "", ""
+	cfg.ArchiveURL = ""
 	cfg.BindAddress, cfg.BrokerIP1, cfg.BrokerIP2, cfg.BrokerAddr = loopback, loopback, "", ""
 	cfg.MetricsExporterType, cfg.MetricsPromExporterHost = web.Prom, loopback
 	cfg.FetchNameSrvAddrByDNSLookup, cfg.FetchNamesrvAddrByAddressServer = false, false

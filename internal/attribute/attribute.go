@@ -31,8 +31,10 @@ const (
 	CleanupPolicy = "cleanup.policy"
 	ReserveTime   = "reserve.time"
 	DedupWindow   = "duplicate.window.seconds"
+	ExpireAfter   = "expire.after.seconds"
 
 	MaxDedupWindowSeconds = 3600
+	MaxExpireAfterSeconds = math.MaxInt32
 
 	SubscriptionHold = "subscription.hold"
 
@@ -55,6 +57,7 @@ var Topic = Schema{
 	MessageType:             {values: []string{"UNSPECIFIED", Mixed, "TRANSACTION", "PRIORITY", "FIFO", "DELAY", Lite, "NORMAL"}},
 	ReserveTime:             {number: true, min: -1, max: math.MaxInt64},
 	DedupWindow:             {number: true, min: 0, max: MaxDedupWindowSeconds},
+	ExpireAfter:             {number: true, min: 0, max: MaxExpireAfterSeconds},
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 

@@ -76,6 +76,8 @@ type BrokerReport struct {
 	TimerOverdueMs int64 `json:"timerOverdueMs"`
 	// ScheduledDeleted means that the timer has messages that are no longer in the commit log.
 	ScheduledDeleted bool `json:"scheduledDeleted,omitempty"`
+	// Archive is nil unless the Broker has one.
+	Archive *Archive `json:"archive,omitempty"`
 	// ReplicationError is why a slave fails to replicate the commit log.
 	ReplicationError string `json:"replicationError,omitempty"`
 

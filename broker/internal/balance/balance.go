@@ -44,6 +44,12 @@ type Deps struct {
 	Clock    clockwork.Clock
 	Offsets  *meta.Offsets
 	LogStart func() int64 // the minimum offset of the commit log
+	// Expires reports whether min offsets can rise while LogStart does not. Only Run calls it. It may be nil, as may the next two.
+	Expires func() bool
+	// ExpiredWhileDown reports whether a message has expired so recently that no earlier Broker can have reported it.
+	ExpiredWhileDown func(topic string, queueID int32, offset int64) bool
+	// RangesKnown is false while min offsets are too low, because the archive is being listed.
+	RangesKnown func() bool
 	// Tracks reports whether this Broker is the master, and its offsets are those of the group's consumers in the topic.
 	Tracks       func(group, topic string) bool
 	Unsubscribed func(group, topic string) bool
@@ -88,7 +94,13 @@ func (t *Tracker) Begin() {
 	t.eachOffset(func(k pop.Queue) {
 		t.updateWith(k, t.position(k), func(u *update) {
 			// An earlier Broker has reported what has expired, and may have delivered everything else.
-			u.base, u.given, u.discards = max(u.committed, u.start, 0), t.storedEnd(k), nil
+			u.base, u.given = max(u.committed, u.start, 0), t.storedEnd(k)
+			if len(u.discards) > 0 && (t.deps.ExpiredWhileDown == nil || !t.deps.ExpiredWhileDown(k.Topic, k.QueueID, u.base)) {
+				u.discards = nil
+			}
+			if u.firstUnknown {
+				u.reportedTo, _, _ = t.store.QueueRangeWithUnconfirmed(k.Topic, k.QueueID)
+			}
 		})
 	})
 }
@@ -119,6 +131,9 @@ func (t *Tracker) Run(ctx context.Context) error {
 		}
 		if now := t.deps.LogStart(); now != logStart {
 			logStart, sweeps = now, sweepsPerDeletion
+		}
+		if t.deps.Expires != nil && t.deps.Expires() {
+			sweeps = max(sweeps, 1)
 		}
 		if sweeps > 0 {
 			sweeps--

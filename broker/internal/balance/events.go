@@ -13,7 +13,7 @@ var remarks = map[string]string{
 	diagnostics.CauseStartOffset: "the group had no offset in their queue, as when the group or the queue is new, and started after these messages, at the latest offset or a timestamp (consumeFromWhere)",
 	diagnostics.CauseClientSkip:  "a consumer pulled from or committed an offset beyond the messages that this Broker had delivered",
 	diagnostics.CauseReset:       "an admin request moved the group's offset past these messages",
-	diagnostics.CauseExpired:     "the commit log file was deleted after fileReservedTime, or at diskSpaceCleanForciblyRatio",
+	diagnostics.CauseExpired:     "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, or were older than their topic's reserve.time or expire.after.seconds",
 	diagnostics.CauseUnreadable:  "the commit log has a damaged record",
 }
 
@@ -21,6 +21,7 @@ var remarks = map[string]string{
 type position struct {
 	first, end               int64
 	start, committed, pulled int64
+	firstUnknown             bool // first may be too low
 }
 
 func (t *Tracker) position(k pop.Queue) position {
@@ -36,6 +37,7 @@ func (t *Tracker) position(k pop.Queue) position {
 		committed: known(offsets.Query(k.Group, k.Topic, k.QueueID)),
 		pulled:    known(offsets.QueryPull(k.Group, k.Topic, k.QueueID)),
 	}
+	p.firstUnknown = t.deps.RangesKnown != nil && !t.deps.RangesKnown()
 	p.first, p.end, _ = t.store.QueueRange(k.Topic, k.QueueID)
 	return p
 }
@@ -113,9 +115,12 @@ func (u *update) catchUp() {
 	}
 	if from := max(u.expiredTo, u.start, u.committed, u.pulled); from < u.first {
 		u.add(span{from, u.first, u.first - from, expired})
-		if u.hasOffset() {
+		if from = max(from, u.reportedTo); u.hasOffset() && from < u.first {
 			u.discards = append(u.discards, discard{diagnostics.CauseExpired, from, u.first, u.first - from})
 		}
+	}
+	if !u.firstUnknown {
+		u.reportedTo = 0
 	}
 	u.expiredTo = max(u.expiredTo, u.first)
 }
@@ -243,9 +248,13 @@ func (t *Tracker) Reset(k pop.Queue, offset int64, client string) {
 // Scanned is called after a read from from to next that has passed over messages. Without a filter these are unreadable,
 // or retention has deleted them and has yet to trim the consume queue. With a filter, lost of them are unreadable.
 func (t *Tracker) Scanned(k pop.Queue, from, next, passed, lost int64, hasFilter bool) {
-	if !hasFilter {
+	deleted := func() bool {
+		phyOffset, _, _, ok := t.store.TagsCodeAt(k.Topic, k.QueueID, from)
+		return !ok || phyOffset < t.deps.LogStart()
+	}
+	if !hasFilter || lost == passed && deleted() { // the second is a gap in the archive
 		cause, outcome := diagnostics.CauseUnreadable, Discarded
-		if phyOffset, _, _, ok := t.store.TagsCodeAt(k.Topic, k.QueueID, from); !ok || phyOffset < t.deps.LogStart() {
+		if deleted() {
 			cause, outcome = diagnostics.CauseExpired, expired
 		}
 		t.updateWith(k, t.position(k), func(u *update) {

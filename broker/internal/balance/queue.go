@@ -50,7 +50,10 @@ type queue struct {
 	given int64
 	// The messages below these offsets were already checked for expiry, scanned by a read, and reported as filter errors.
 	expiredTo, scannedTo, failedTo int64
-	missedTo                       int64 // the end of the expired messages that a group without committed offsets has requested
+	// reportedTo is the end of the commit log's deleted messages at the start, while the archive is being listed. An earlier
+	// Broker has reported those that it lacks.
+	reportedTo int64
+	missedTo   int64 // the end of the expired messages that a group without committed offsets has requested
 
 	// movedBack is the cause of the last change of the committed offset to a lower one, movedTo.
 	movedBack string

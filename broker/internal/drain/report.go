@@ -176,7 +176,8 @@ func (c *count) timer() {
 }
 
 func (c *count) queue(topic string, id int32) {
-	first, end, _ := c.Store.QueueRangeWithUnconfirmed(topic, id)
+	first, _, _ := c.Store.QueueRange(topic, id) // with the archive, and without expired messages
+	_, end, _ := c.Store.QueueRangeWithUnconfirmed(topic, id)
 	switch {
 	case topic == message.TimerTopic, topic == message.OpHalfTopic:
 	case topic == message.ScheduleTopic:

@@ -55,7 +55,7 @@ func (s *Service) checkReceipt(c *remoting.Call, name string, queueID int32, off
 	if err := s.checkQueue(c, name, queueID); err != nil {
 		return r, err
 	}
-	first, end, _ := s.store.QueueRange(name, queueID)
+	first, end := s.ackRange(name, queueID)
 	if offset < first || offset >= end+slack {
 		return r, protocol.Errorf(protocol.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", name, queueID, offset, first, end)
 	}
@@ -63,6 +63,15 @@ func (s *Service) checkReceipt(c *remoting.Call, name string, queueID int32, off
 		return r, protocol.Errorf(protocol.SystemError, "%v", err)
 	}
 	return r, s.checkReviveQueue(r.ReviveQueue)
+}
+
+// ackRange returns the offsets that can be acknowledged. A message may expire while a consumer processes it.
+func (s *Service) ackRange(topic string, queueID int32) (first, end int64) {
+	first, end, _ = s.store.QueueRange(topic, queueID)
+	if first > 0 && s.Retained != nil {
+		first = min(first, s.Retained(topic, queueID))
+	}
+	return first, end
 }
 
 func (s *Service) checkReviveQueue(id int32) error {
@@ -129,7 +138,7 @@ func (s *Service) ackFromBatch(entry *protocol.BatchAck) *pop.Ack {
 		topic = message.PopRetryTopicV2(topic, entry.ConsumerGroup)
 	}
 	ack := &pop.Ack{Topic: topic, Group: entry.ConsumerGroup, QueueID: entry.QueueID, Offsets: make([]int64, 0, MaxMessages)}
-	first, end, _ := s.store.QueueRange(topic, entry.QueueID)
+	first, end := s.ackRange(topic, entry.QueueID)
 	for i, octet := range entry.Bits[:min(len(entry.Bits), maxBatchAcks/8)] {
 		for ; octet != 0; octet &= octet - 1 {
 			if offset := entry.StartOffset + int64(8*i+bits.TrailingZeros8(octet)); offset >= first && offset < end {

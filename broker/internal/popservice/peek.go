@@ -55,8 +55,8 @@ func (s *Service) notifyOnce(c *remoting.Call, header *protocol.PopHeader, first
 	t.useGuard(c.PeerID(), first)
 	t.readAll(topic)
 	t.body.Release()
-	// an unfinished filter scan counts too; a pop will continue it
-	if result.HasMsg = t.body.bytes > 0 || t.more; result.HasMsg {
+	// an unfinished filter scan counts too; a pop will continue it, or report the error
+	if result.HasMsg = t.body.bytes > 0 || t.more || t.err != nil; result.HasMsg {
 		return result, nil
 	}
 	switch s.parkPop(c, t, func() (any, error) { return s.notifyOnce(c, header, false) }) {
@@ -82,6 +82,8 @@ func (s *Service) Peek(_ context.Context, c *remoting.Call, h *protocol.PeekHead
 	if t.readAll(topic); t.body.bytes > 0 {
 		c.Attach(&t.body)
 		c.SetStatus(protocol.Success, store.Found.String())
+	} else if t.err != nil {
+		return &protocol.PopResult{}, s.PutError(t.err)
 	} else {
 		c.SetStatus(protocol.PullNotFound, store.NoMessageInQueue.String())
 	}

@@ -98,7 +98,10 @@ func (s *Service) replayPop(phyOffset, from int64, next map[pop.Queue]int64) {
 	if end <= next[q] {
 		return
 	}
-	if last, _, _, ok := s.store.TagsCodeAt(c.Topic, c.QueueID, end-1); ok && last >= 0 && last < c.LogEnd { // else the topic was recreated
+	first, _, _ := s.store.QueueRangeWithUnconfirmed(c.Topic, c.QueueID)
+	deletedAt, _ := s.Topics.Tombstone(c.Topic)
+	archived := end <= first && deletedAt <= c.LogEnd
+	if last, _, _, ok := s.store.TagsCodeAt(c.Topic, c.QueueID, end-1); archived || ok && last >= 0 && last < c.LogEnd { // else the topic was recreated
 		next[q] = end
 	}
 }

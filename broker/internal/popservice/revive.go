@@ -119,7 +119,7 @@ func (s *Service) newReviver() *pop.Service {
 		Every:  func() time.Duration { return time.Duration(s.Config().ReviveInterval) * time.Millisecond },
 		PastMs: delay.NewPast(s.timer).BeforeMs,
 		Known:  s.isKnown, Redelivered: s.ackRedelivered,
-		Read: s.countRead, Fetch: s.fetchPopped, Retry: s.retryPopped, Write: s.writeCheckpoint,
+		Read: s.countRead, Fetch: s.fetchPopped, Archived: s.Archived, Retry: s.retryPopped, Write: s.writeCheckpoint,
 		GivesUp: func() bool { return s.Config().SkipWhenCKRePutReachMaxTimes },
 		Ended: func(c *pop.Checkpoint) {
 			before, now := s.inflight.End(c)

@@ -97,6 +97,10 @@ type Deps struct {
 	MatchArrival func(Filter) func(store.Arrival) bool // builds the filter that wakes a parked pop; nil matches all
 	PutError     func(err error) error                 // converts a failed write into the client's error
 
+	// Retained returns the lowest offset whose message can still be redelivered, even if it has expired. It may be nil.
+	Retained func(topic string, queueID int32) int64
+	Archived func(topic string, queueID int32, offset int64) (*message.Message, error) // see pop.Deps
+
 	// Guard returns nil unless the group's members subscribe differently. It may be nil.
 	Guard func(peer uint64, h *protocol.PopHeader, first, peek bool) Guard
 

@@ -68,7 +68,7 @@ func (s *slave) restoreTopic(ctx context.Context, topic string, ends map[int32]i
 			return err
 		}
 	}
-	return s.Topics.Remove(topic, s.store.Marks().Min, masterDeletedAt)
+	return s.Topics.Remove(topic, 0, masterDeletedAt) // only the master knows which tombstones an archive needs
 }
 
 func (s *slave) restoreQueue(ctx context.Context, topic string, id int32, end int64) error {

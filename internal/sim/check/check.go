@@ -36,6 +36,8 @@ const (
 	AdminUndone  Kind = "admin-undone"  // an acknowledged change of metadata was lost
 	Unavailable  Kind = "unavailable"   // the cluster did not recover in time
 	PartialRoute Kind = "partial-route" // a restarted NameServer returned a route without a running master
+
+	ArchiveDiffers Kind = "archive-differs" // a message was skipped or changed after retention had deleted its commit log file
 )
 
 // Violation is one breach of an invariant.
@@ -73,6 +75,7 @@ func History(h *history.History) []Violation {
 	c.checkOrder()
 	c.checkLocks()
 	c.checkMetadata()
+	c.checkArchive()
 	slices.SortStableFunc(c.violations, func(a, b Violation) int { return cmp.Compare(a.At, b.At) })
 	return c.violations
 }

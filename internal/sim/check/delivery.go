@@ -98,6 +98,23 @@ func Pending(h *history.History, since time.Duration) bool {
 	return slices.ContainsFunc(c.messages, func(m *message) bool { return c.owed(m) && m.send.Start >= since && c.waiting(m) != nil })
 }
 
+// PendingIn reports whether a group still has to process a message of a topic.
+func PendingIn(h *history.History, topic string) bool {
+	c := newChecker(h)
+	return slices.ContainsFunc(c.messages, func(m *message) bool {
+		return c.owed(m) && m.send.Queue.Topic == topic && m.of(history.Stored) != nil && c.waiting(m) != nil
+	})
+}
+
+// checkArchive verifies that archived messages are served as they were from the commit log.
+func (c *checker) checkArchive() {
+	for _, op := range c.byKind[history.Reread] {
+		if op.Value != "" {
+			c.report(ArchiveDiffers, op, "%s on %s", op.Value, op.Detail)
+		}
+	}
+}
+
 // checkCompletion verifies that an acknowledged message is in its topic, and that every group has processed it.
 func (c *checker) checkCompletion(m *message) {
 	if recall := m.of(history.Recall).first(succeeded); recall != nil && !slices.ContainsFunc(c.Discards, func(d history.Discard) bool {

@@ -58,6 +58,7 @@ type cluster struct {
 	watchers    []watcher
 	leader      *host // the controller that has made the last election
 	result      Result
+	bucket      bucket
 }
 
 // Run simulates a plan, and writes the servers' logs to log. It must be called in a synctest bubble, once per process,
@@ -67,6 +68,7 @@ func Run(p plan.Plan, log io.Writer) (Result, *history.History) {
 	c.history = history.New(history.Settings{Mode: p.Mode, ClockSkew: ms(p.ClockSkewMs),
 		SyncFlush: p.Keys["flushDiskType"] == "SYNC_FLUSH", SyncReplication: c.syncReplication()})
 	c.net = network.New(network.Config{MaxLatency: time.Duration(p.LatencyUs) * time.Microsecond, BufferBytes: p.BufferBytes, Rand: c.timingRand})
+	c.bucket = bucket{objects: map[string][]byte{}, rand: c.timingRand("bucket")}
 	c.addHosts()
 	c.setClocks()
 	done := make(chan struct{})

@@ -47,13 +47,14 @@ var logEvents = []struct {
 	{"timer-rebuild", "timer wheel is inconsistent"},
 	{"transaction-recovery", "recovered transaction commits"},
 	{"retention", "commit log file deleted by retention"},
+	{"archive-upload", "stored an archive object"},
 	{"resignation", "this master cannot store messages and resigns"},
 	{"raft-restart", "Raft failed on this voter"},
 	{"broker-restart", "restarting the Broker within this process"},
 }
 
 func unreachedPaths() map[string]int {
-	paths := map[string]int{pathExit: 0, pathTimerRoll: 0}
+	paths := map[string]int{pathExit: 0, pathTimerRoll: 0, pathArchiveRead: 0}
 	for _, e := range logEvents {
 		paths[string(e.event)] = 0
 	}
@@ -76,6 +77,9 @@ func (w logWriter) Write(line []byte) (int, error) {
 	h.logf("%s", bytes.TrimSpace(line))
 	if bytes.Contains(line, []byte("panicked")) {
 		c.violate(Panicked, "%s: %s", h.name, line)
+	}
+	if bytes.Contains(line, []byte("is no longer served")) { // too rare for the list of paths that CI requires
+		c.result.Paths["archive-abandoned"]++
 	}
 	for _, e := range logEvents {
 		if !bytes.Contains(line, []byte(e.text)) {

@@ -169,6 +169,12 @@ func (f *fault) idleDays() {
 	end := f.history.BeginFault(history.Fault{Effect: history.Idle, Host: "all"})
 	f.idle += retention + time.Hour + upTo(f.rand, 24*time.Hour)
 	f.setClocks()
+	if f.plan.HasBucket() && f.oneIn(2) { // unconsumed messages are uploaded only now
+		f.duration = min(f.duration, 5*time.Second)
+		if f.crashUploader(15 * time.Second) {
+			f.settle()
+		}
+	}
 	f.sleep(retentionWait)
 	end()
 	f.unlocked(resume)

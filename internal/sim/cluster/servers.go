@@ -14,6 +14,7 @@ import (
 	"rocketd/broker"
 	"rocketd/broker/election"
 	"rocketd/broker/election/vote"
+	"rocketd/internal/archive"
 	"rocketd/internal/controller"
 	"rocketd/internal/run"
 	"rocketd/internal/sim/history"
@@ -49,6 +50,7 @@ func (c *cluster) serveBrokerAs(p *process, replica *host) error {
 		Host: broker.Host{Name: h.name, IP: h.ip.String(), PID: 1 + h.rand.IntN(30000), MemoryBytes: 8 << 30,
 			BootID: fmt.Sprintf("%x-0000-0000-0000-%012d", h.ip.As4(), h.boots)},
 		LookupHost: func(_ context.Context, name string) ([]string, error) { return []string{name}, nil },
+		OpenBucket: func(b archive.Bucket) (archive.Objects, error) { return bucketClient{c, p, b.Prefix}, nil },
 	}
 	h.c.mu.Unlock()
 	if err != nil {

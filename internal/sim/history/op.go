@@ -33,7 +33,8 @@ const (
 	ResetOffset  Kind = "reset-offset"
 	Lock         Kind = "lock"
 	Unlock       Kind = "unlock"
-	Scan         Kind = "scan" // reads the whole queue, before its messages expire or the simulation ends
+	Scan         Kind = "scan"   // reads the whole queue, before its messages expire or the simulation ends
+	Reread       Kind = "reread" // requests an archived message. Value says how the response differs from that before the deletion
 	DeleteTopic  Kind = "delete-topic"
 	Probe        Kind = "probe" // sends until a replica group accepts a message, after the faults have healed
 )

@@ -51,6 +51,8 @@ const (
 	ClockStep    Kind = "clock-step"
 	Elect        Kind = "elect"
 	ClientCrash  Kind = "client-crash"
+	BucketOutage Kind = "bucket-outage" // the archive's requests fail or hang, uploads are ambiguous, or objects are missing or damaged
+	UploadCrash  Kind = "upload-crash"  // a Broker crashes during an upload, which may still succeed
 )
 
 // The exclusive kinds.
@@ -70,14 +72,19 @@ var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, Id
 
 // Kinds are all kinds.
 var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, SaveCrash, LagCrash, FailoverLoop, RejoinCut,
-	Pause, Isolate, OneWay, StallPort, CutSlaves, Reset, SlowDisk, FullDisk, FailedFsync, DamageWheel, ClockStep, Elect, ClientCrash}, exclusiveKinds...)
+	Pause, Isolate, OneWay, StallPort, CutSlaves, Reset, SlowDisk, FullDisk, FailedFsync, DamageWheel, ClockStep, Elect, ClientCrash, BucketOutage, UploadCrash}, exclusiveKinds...)
 
 // Exclusive reports whether the fault starts only when the others have ended and all replicas are in sync, as the
 // manual demands of an operator.
 func (k Kind) Exclusive() bool { return slices.Contains(exclusiveKinds, k) }
 
 func (k Kind) appliesTo(p Plan) bool {
+	if p.HasArchive() && !p.HasBucket() && slices.Contains([]Kind{ReplaceDisk, RestoreDisk, IdleRebuild, ReplaceVoter}, k) {
+		return false // the new disk would lack the archive
+	}
 	switch k {
+	case BucketOutage, UploadCrash:
+		return p.HasBucket()
 	case LagCrash, StallPort, CutSlaves, ReplaceDisk, RestoreDisk, Backlog, IdleRebuild:
 		return p.Replicas > 1
 	case Elect, FailoverLoop, RejoinCut:

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"rocketd/internal/sim/history"
+	"rocketd/internal/sim/workload"
 )
 
 // Options restrict what a seed may choose. Empty fields restrict nothing.
@@ -52,6 +53,7 @@ func Generate(seed uint64, o Options) (p Plan, err error) {
 		p.chooseKeys(Rand(seed, "keys"))
 		maps.Copy(p.Keys, o.Keys)
 		p.chooseWorkloads(Rand(seed, "workloads"), o)
+		p.chooseArchive(Rand(seed, "archive"), o)
 		if err = p.validate(); err != nil {
 			continue
 		}
@@ -120,8 +122,8 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	if p.Workloads = o.Workloads; len(p.Workloads) > 0 {
 		return
 	}
-	light := workloadNames(p.Mode, false)
-	heavy := slices.DeleteFunc(workloadNames(p.Mode, true), func(name string) bool { return slices.Contains(light, name) })
+	light := workloadNames(p.Mode, func(w workload.Workload) bool { return !w.Heavy && !w.Archive })
+	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
 	// These keep the most state beside the commit log, so they run more often than the others.
 	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); len(p.Workloads) > 1 && !slices.Contains(p.Workloads, name) {
@@ -152,6 +154,9 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 		kinds = append(subset(r, kinds, 1+r.IntN(7)), Pick(r, Kill, Stop, PowerLoss, CrashAtWrite))
 		compound := []Kind{StallCrash, SaveCrash, LagCrash, CrashAll, Promote, MinorityDown, FailoverLoop, RejoinCut}
 		kinds = append(kinds, subset(r, slices.DeleteFunc(compound, func(k Kind) bool { return !k.appliesTo(*p) }), 2)...)
+		if p.HasBucket() {
+			kinds = append(kinds, BucketOutage, BucketOutage, BucketOutage, UploadCrash)
+		}
 	}
 	var last []Fault
 	maxGapMs := Pick(r, 6000, 10000, 20000)
@@ -171,6 +176,7 @@ func (p *Plan) chooseFaults(r *rand.Rand, o Options) error {
 			return secondIdle || k == LoseHost && last != nil || k.Exclusive() && exclusive == maxExclusive
 		})
 	}
+	p.placeIdle(r)
 	p.Faults = append(p.Faults, last...)
 	return nil
 }

@@ -97,7 +97,7 @@ func (p Plan) validate() error {
 	case min(p.Groups, p.Replicas, p.NameServers, p.BufferBytes) < 1:
 		return errors.New("groups, replicas, nameServers and bufferBytes must be positive")
 	case len(p.Workloads) == 0 || len(p.SelectedWorkloads()) != len(p.Workloads):
-		return fmt.Errorf("the workloads %v are not among those of mode %s: %v", p.Workloads, p.Mode, workloadNames(p.Mode, true))
+		return fmt.Errorf("the workloads %v are not among those of mode %s: %v", p.Workloads, p.Mode, workloadNames(p.Mode, func(workload.Workload) bool { return true }))
 	}
 	for _, f := range p.Faults {
 		if err := f.validate(p); err != nil {
@@ -107,9 +107,9 @@ func (p Plan) validate() error {
 	return nil
 }
 
-func workloadNames(mode history.Mode, withHeavy bool) (names []string) {
+func workloadNames(mode history.Mode, selects func(workload.Workload) bool) (names []string) {
 	for _, w := range workload.For(mode) {
-		if withHeavy || !w.Heavy {
+		if selects(w) {
 			names = append(names, w.Name)
 		}
 	}

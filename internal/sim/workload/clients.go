@@ -104,6 +104,10 @@ func (c *Clients) Pause() (resume func()) {
 	return func() {
 		for _, l := range c.loads {
 			l.idleUntil.Store(int64(c.env.History.Now() + l.upTo(time.Second, time.Minute, time.Minute)))
+			if start := l.afterIdle; start != nil {
+				l.afterIdle = nil
+				start()
+			}
 		}
 		c.quiet.Store(false)
 	}

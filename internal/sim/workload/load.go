@@ -27,6 +27,7 @@ type load struct {
 	topic     string
 	queues    []history.Queue // which Drain reads back
 	readBack  func(*client)   // reads other state back, if not nil
+	afterIdle func()          // runs once when retention has deleted the commit log, if not nil
 	processes []*process
 	idleUntil atomic.Int64
 	err       error // the first failure of the setup

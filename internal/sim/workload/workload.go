@@ -48,6 +48,8 @@ type Workload struct {
 	Local bool              // it needs Env.LocalProxies
 	Route bool              // it needs Env.RemoteNameServer, and a process for each of Routes
 	Heavy bool              // it sends thousands of messages
+	// Archive says that it reads messages after retention has deleted their commit log files.
+	Archive bool
 
 	start func(*load)
 }
@@ -83,6 +85,8 @@ var workloads = []Workload{
 	{Name: "reset", start: reset},
 	{Name: "recreate", start: recreate},
 	{Name: "recreate-pending", start: recreatePending},
+	{Name: "archive", start: archiveReserved, Archive: true},
+	{Name: "archive-unconsumed", start: archiveUnconsumed, Archive: true, Keys: map[string]string{"archiveUnconsumedTime": ArchiveHours}},
 	{Name: "admin", start: admin},
 	{Name: "mqadmin", start: mqadmin},
 	{Name: "grpc", start: grpcCluster, Proxy: true},

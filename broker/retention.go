@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// retention.go: retention by topic. It has the configuration of the archive (internal/archive), and turns the topic attributes
+// reserve.time and expire.after.seconds into its policy. Deviations: LEDGER.md, tiered-storage and topic-expiry.
+
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"rocketd/internal/archive"
+	"rocketd/internal/attribute"
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+)
+
+// ArchiveSettings configures the archive, which keeps messages after their commit log file is deleted.
+type ArchiveSettings struct {
+	// Where archived messages are stored: an absolute path, or `s3://bucket/prefix` ([retention.md](retention.md)). If empty,
+	// `archive` in `storePathRootDir`.
+	ArchiveURL string `conf:"archiveUrl,static"`
+	// Retention time, in hours, of the topics that have no `reserve.time`. 0 does not archive them.
+	ArchiveReservedTime int64 `conf:"archiveReservedTime,static"`
+	// Messages that a consumer group has not consumed are archived instead of deleted, up to this age in hours. 0 turns that off.
+	ArchiveUnconsumedTime int64 `conf:"archiveUnconsumedTime,static"`
+	// Memory for reading the archive, in bytes. Each queue that is being read from it needs 1 MiB.
+	ArchiveCacheBytes int64 `conf:"archiveCacheBytes,static"`
+	// Rate limit of uploads to S3, in bytes per second. 0 is no limit.
+	ArchiveBytesPerSecond int64 `conf:"archiveBytesPerSecond,static"`
+
+	// URL of the S3 server, without the bucket, such as `https://oss-cn-hangzhou.aliyuncs.com`.
+	ObjectStoreEndpoint string `conf:"objectStoreEndpoint,static"`
+	// Region of the bucket. If empty, the region in an AWS endpoint, or else `us-east-1`.
+	ObjectStoreRegion string `conf:"objectStoreRegion,static"`
+	// AccessKey for S3. If empty, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN` are read from the environment.
+	ObjectStoreAccessKey string `conf:"objectStoreAccessKey,static"`
+	// Secret key for S3.
+	ObjectStoreSecretKey string `conf:"objectStoreSecretKey,static"`
+	// Put the bucket's name into the path instead of the host name, as MinIO, Ceph and SeaweedFS need. An endpoint that is an IP
+	// address or `localhost` implies it.
+	ObjectStorePathStyle bool `conf:"objectStorePathStyle,static"`
+	// Fetch the credentials for S3 from AWS: the role of the EC2 instance, ECS task or EKS service account.
+	ObjectStoreInstanceRole bool `conf:"objectStoreInstanceRole,static"`
+}
+
+const (
+	// maxArchiveHours is more than a century. Longer values of reserve.time count as this one.
+	maxArchiveHours      = 1_000_000
+	minArchiveCacheBytes = 4 << 20
+)
+
+func defaultArchiveSettings() ArchiveSettings { return ArchiveSettings{ArchiveCacheBytes: 64 << 20} }
+
+func (c *ArchiveSettings) validateArchive() error {
+	switch {
+	case c.ArchiveReservedTime < 0 || c.ArchiveReservedTime > maxArchiveHours:
+		return fmt.Errorf("archiveReservedTime=%d: must be between 0 and %d hours", c.ArchiveReservedTime, maxArchiveHours)
+	case c.ArchiveUnconsumedTime < 0 || c.ArchiveUnconsumedTime > maxArchiveHours:
+		return fmt.Errorf("archiveUnconsumedTime=%d: must be between 0 and %d hours", c.ArchiveUnconsumedTime, maxArchiveHours)
+	case c.ArchiveCacheBytes != 0 && c.ArchiveCacheBytes < minArchiveCacheBytes:
+		return fmt.Errorf("archiveCacheBytes=%d: must be at least %d", c.ArchiveCacheBytes, minArchiveCacheBytes)
+	case c.ArchiveBytesPerSecond < 0:
+		return fmt.Errorf("archiveBytesPerSecond=%d: must be 0 or more", c.ArchiveBytesPerSecond)
+	case c.ArchiveURL == "":
+		return nil
+	}
+	_, _, err := archive.ParseURL(c.ArchiveURL)
+	return err
+}
+
+// ArchivePlace returns where this replica group's objects are: in a directory, or in a bucket if its name is not empty.
+func (c *Config) ArchivePlace() (dir string, bucket archive.Bucket) {
+	if c.ArchiveURL == "" { // without the names, so that a renamed Broker keeps its archive
+		return path.Join(filepath.ToSlash(c.StorePathRootDir), archive.DefaultDir), bucket
+	}
+	name, dir, _ := archive.ParseURL(c.ArchiveURL) // Validate has checked it
+	if dir = path.Join(dir, c.BrokerClusterName, c.BrokerName); name == "" {
+		return dir, bucket
+	}
+	return "s3://" + name + "/" + dir, archive.Bucket{
+		Name: name, Prefix: dir + "/", Endpoint: c.ObjectStoreEndpoint, Region: c.ObjectStoreRegion, AccessKey: c.ObjectStoreAccessKey, SecretKey: c.ObjectStoreSecretKey,
+		PathStyle: c.ObjectStorePathStyle, InstanceRole: c.ObjectStoreInstanceRole, BytesPerSecond: c.ArchiveBytesPerSecond,
+	}
+}
+
+func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
+	dir, bucket := cfg.ArchivePlace()
+	settings := archive.Config{
+		Root: cfg.StorePathRootDir, Dir: dir, Location: dir, Explicit: cfg.ArchiveURL != "", Unconsumed: cfg.ArchiveUnconsumedTime > 0,
+		CacheBytes: cmp.Or(cfg.ArchiveCacheBytes, defaultArchiveSettings().ArchiveCacheBytes),
+	}
+	if settings.Explicit {
+		settings.ReplicaTag = strings.NewReplacer(":", "_", "[", "", "]", "").Replace(cfg.ToldAddr())
+	}
+	if bucket.Name != "" {
+		if b.deps.OpenBucket == nil {
+			return nil, errors.New("archiveUrl: S3 is available only in the rocketd command; use a directory")
+		}
+		if settings.Bucket, err = b.deps.OpenBucket(bucket); err != nil {
+			return nil, err
+		}
+	}
+	return archive.New(settings, archive.Deps{
+		Clock: b.clock, Log: b.deps.Log.With().Str("part", "archive").Logger(), Policy: b.archivePolicy, Consumed: b.consumedOffsets,
+		PolicyVersion: func() string { return fmt.Sprint(b.topics.Records.Mark(), " ", b.cfg.Load().FileReservedTime) },
+		LocalHours:    func() int64 { return max(int64(b.cfg.Load().FileReservedTime), 0) },
+		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
+		CheckCurrent: func() error {
+			if !b.replication.AcceptsWrites() && b.replication.ConnectedMaster() == "" {
+				return errors.New("this slave is not connected to its master")
+			}
+			return b.replication.CheckStillMaster()
+		},
+	}), nil
+}
+
+func numberAttribute(topic *protocol.TopicConfig, key string) int64 {
+	text := topic.Attributes[key]
+	if text == "" {
+		return 0
+	}
+	n, _ := strconv.ParseInt(text, 10, 64) // it was validated when it was set
+	return max(n, 0)
+}
+
+// expiryMs returns a topic's expire.after.seconds, or 0.
+func (b *Broker) expiryMs(name string) int64 {
+	topic, ok := b.topics.Get(name)
+	if !ok || len(topic.Attributes) == 0 {
+		return 0
+	}
+	seconds := min(numberAttribute(topic, attribute.ExpireAfter), attribute.MaxExpireAfterSeconds)
+	if seconds == 0 || b.keptWithoutTopic(name) {
+		return 0
+	}
+	return seconds * 1000
+}
+
+// hasExpired reports whether a record is older than its topic's expire.after.seconds.
+func (b *Broker) hasExpired(rec []byte) bool {
+	ttlMs := b.expiryMs(string(message.RecordTopic(rec)))
+	return ttlMs > 0 && message.RecordStoreTimestamp(rec) < b.nowMs()-ttlMs
+}
+
+func (b *Broker) archivePolicy(name string) archive.Policy {
+	if b.keptWithoutTopic(name) {
+		return archive.Policy{Excluded: true}
+	}
+	cfg := b.cfg.Load()
+	p := archive.Policy{UnconsumedHours: cfg.ArchiveUnconsumedTime}
+	if !message.IsRetryTopic(name) {
+		p.ReserveHours = cfg.ArchiveReservedTime
+	}
+	if topic, ok := b.topics.Get(name); ok {
+		p.ReserveHours = min(cmp.Or(numberAttribute(topic, attribute.ReserveTime), p.ReserveHours), maxArchiveHours)
+		if topic.Attributes[attribute.MessageType] == attribute.Lite {
+			p.UnconsumedHours = 0 // its groups read light queues, which are not archived
+		}
+	}
+	if ttlMs := b.expiryMs(name); ttlMs > 0 {
+		hours := (ttlMs-1)/time.Hour.Milliseconds() + 1
+		p.ReserveHours, p.UnconsumedHours = min(p.ReserveHours, hours), min(p.UnconsumedHours, hours)
+	}
+	p.DeletedAt, _ = b.topics.Tombstone(name)
+	return p
+}
+
+// consumedOffsets returns the lowest offset of a topic's groups in each queue. A topic without groups is unconsumed.
+func (b *Broker) consumedOffsets(topic string) map[int32]int64 {
+	lowest, queues := map[int32]int64{}, b.store.Queues(topic)
+	for _, reader := range b.offsets.GroupsOf(topic) {
+		group, _, _ := strings.Cut(reader, "@")
+		if _, exists := b.groups.Get(group); !exists || message.IsSystemGroup(group) || group == consoleGroup {
+			continue
+		}
+		for _, id := range queues {
+			offset, ok := b.offsets.Query(reader, topic, id)
+			if !ok || offset < 0 {
+				offset, _ = b.offsets.Beginning(reader, topic, id)
+			}
+			if other, ok := lowest[id]; !ok || offset < other {
+				lowest[id] = offset
+			}
+		}
+	}
+	return lowest
+}
+
+// tombstonesFrom returns the commit log offset before which no record exists that a tombstone would have to hide.
+func (b *Broker) tombstonesFrom() int64 { return min(b.store.Marks().Min, b.archive.Start()) }
+
+// archivedMessage returns the message at a queue offset, or nil if the archive does not have it.
+func (b *Broker) archivedMessage(topic string, queueID int32, offset int64) (*message.Message, error) {
+	rec, err := b.archive.RecordAt(topic, queueID, offset)
+	if rec == nil {
+		return nil, err
+	}
+	m := new(message.Message)
+	if err := message.DecodeRecord(append([]byte(nil), rec...), m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// expiresWithoutDeletion returns a function that reports whether min offsets can rise while no commit log file is deleted.
+func (b *Broker) expiresWithoutDeletion() func() bool {
+	var version string
+	var anyTopic bool
+	return func() bool {
+		if current := b.topics.Records.Mark(); current != version {
+			topics, _ := b.topics.All()
+			version, anyTopic = current, false
+			for name := range topics {
+				anyTopic = anyTopic || b.expiryMs(name) > 0
+			}
+		}
+		return anyTopic || b.archive.InUse()
+	}
+}
+
+// expiredWhileDown returns a function that reports whether a message has expired after the previous Broker's last append.
+func (b *Broker) expiredWhileDown() func(topic string, queueID int32, offset int64) bool {
+	lastMs := sync.OnceValue(func() int64 {
+		if last, _, _ := b.store.LastRecord(); last != nil {
+			return message.RecordStoreTimestamp(last)
+		}
+		return math.MaxInt64
+	})
+	return func(topic string, queueID int32, offset int64) bool {
+		ttlMs := b.expiryMs(topic)
+		if ttlMs == 0 {
+			return false
+		}
+		storeMs, ok := b.store.StoreTime(topic, queueID, offset)
+		return ok && storeMs+ttlMs > lastMs()
+	}
+}

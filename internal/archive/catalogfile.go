@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// catalogfile.go: archive.catalog, the journal of the catalog. It saves a start from reading the index of every object, and
+// shows which objects are missing. A listing restores any entry that it lacks, so its write errors are only logged.
+
+package archive
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"sync"
+
+	"rocketd/vfs"
+)
+
+// The kinds of entries.
+const (
+	entryAdded    = 'A' // with the object's size and summary
+	entryVerified = 'V'
+	entryRemoved  = 'R'
+	entryForeign  = 'F'
+)
+
+const (
+	entryHeadBytes = 8 // length and checksum
+	// minDeadEntries keeps a small file from being rewritten often.
+	minDeadEntries = 1000
+)
+
+type entry struct {
+	kind byte
+	name objectName
+	data []byte
+}
+
+func addedEntry(name objectName, size int64, summary *index) entry {
+	return entry{entryAdded, name, summary.appendTo(binary.BigEndian.AppendUint64(nil, uint64(size)))}
+}
+
+func (e entry) appendTo(buf []byte) []byte {
+	name := e.name.String()
+	body := slices.Concat([]byte{e.kind, byte(len(name))}, []byte(name), e.data)
+	buf = binary.BigEndian.AppendUint32(buf, uint32(len(body)))
+	return append(binary.BigEndian.AppendUint32(buf, checksum(body)), body...)
+}
+
+type catalogLog struct {
+	fs   vfs.FS
+	name string
+
+	mu      sync.Mutex
+	size    int64 // of the valid entries
+	removed int   // entries of that kind
+}
+
+// scan visits the entries up to the first invalid one, and returns their size. visit must not retain their data.
+func (l *catalogLog) scan(visit func(entry) error) (size int64, err error) {
+	f, err := l.fs.Open(l.name, vfs.ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	defer func() { _ = f.Close() }() // the file was only read
+	total, err := f.Size()
+	r := bufio.NewReaderSize(io.NewSectionReader(f, 0, total), 64<<10)
+	var head [entryHeadBytes]byte
+	var body []byte
+	for err == nil && total-size >= entryHeadBytes {
+		_, err = io.ReadFull(r, head[:])
+		length := int64(binary.BigEndian.Uint32(head[:]))
+		if err != nil || length < 2 || length > total-size-entryHeadBytes {
+			break
+		}
+		body = slices.Grow(body[:0], int(length))[:length]
+		_, err = io.ReadFull(r, body)
+		if err != nil || checksum(body) != binary.BigEndian.Uint32(head[4:]) || int(body[1]) > len(body)-2 {
+			break
+		}
+		nameEnd := 2 + int(body[1])
+		if name, ok := parseName(string(body[2:nameEnd])); ok {
+			err = visit(entry{body[0], name, body[nameEnd:]})
+		}
+		size += entryHeadBytes + length
+	}
+	return size, err
+}
+
+func (l *catalogLog) append(entries []entry) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var buf []byte
+	for _, e := range entries {
+		if buf = e.appendTo(buf); e.kind == entryRemoved {
+			l.removed++
+		}
+	}
+	f, err := l.fs.Open(l.name, vfs.Create)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(buf, l.size)
+	if err = errors.Join(err, f.Truncate(l.size+int64(len(buf))), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if l.size += int64(len(buf)); l.size == int64(len(buf)) {
+		return l.fs.SyncDir(path.Dir(l.name))
+	}
+	return nil
+}
+
+// compact rewrites the file with the entries to keep, once more objects have been removed than are left.
+func (l *catalogLog) compact(left int, keep func(entry) bool) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.removed < max(left, minDeadEntries) {
+		return nil
+	}
+	temporary := l.name + ".tmp"
+	f, err := l.fs.Open(temporary, vfs.Truncate)
+	if err != nil {
+		return err
+	}
+	w, size := bufio.NewWriterSize(io.NewOffsetWriter(f, 0), 64<<10), 0
+	_, err = l.scan(func(e entry) error {
+		if !keep(e) {
+			return nil
+		}
+		n, err := w.Write(e.appendTo(nil))
+		size += n
+		return err
+	})
+	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err == nil {
+		err = l.fs.Rename(temporary, l.name)
+	}
+	if err != nil {
+		return errors.Join(err, l.fs.Remove(temporary))
+	}
+	l.size, l.removed = int64(size), 0
+	return l.fs.SyncDir(path.Dir(l.name))
+}
+
+// loadCatalog reads the file. The first listing then compares the newest objects with the commit log again.
+func (a *Archive) loadCatalog(ctx context.Context) {
+	a.file.mu.Lock()
+	defer a.file.mu.Unlock()
+	removed := map[objectName]bool{}
+	size, err := a.file.scan(func(e entry) error {
+		switch {
+		case e.kind == entryAdded && len(e.data) > 8:
+			if summary, err := decodeIndex(e.data[8:]); err == nil {
+				a.catalog.add(e.name, int64(binary.BigEndian.Uint64(e.data)), summary)
+				delete(removed, e.name)
+			}
+		case e.kind == entryVerified:
+			a.catalog.setVerified(e.name)
+			delete(a.listing.foreign, e.name)
+		case e.kind == entryRemoved:
+			removed[e.name] = true
+			a.file.removed++
+		case e.kind == entryForeign:
+			a.listing.addForeign(e.name)
+		}
+		return ctx.Err()
+	})
+	if a.file.size = size; err != nil && ctx.Err() == nil {
+		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to read the catalog of the archive; rebuilding it from the objects")
+	}
+	a.catalog.remove(slices.DeleteFunc(a.catalog.all(0), func(o *object) bool { return !removed[o.name] }))
+	a.catalog.update(func() { a.catalog.loaded = true })
+}
+
+func (c *catalog) setVerified(name objectName) {
+	c.update(func() {
+		if o := c.objects[name]; o != nil {
+			o.verified = true
+		}
+	})
+}
+
+func (a *Archive) save(entries ...entry) {
+	if len(entries) > 0 {
+		a.logSaveError(a.file.append(entries))
+	}
+}
+
+func (a *Archive) logSaveError(err error) {
+	if err != nil {
+		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to write the catalog of the archive; the next start rebuilds it from the objects")
+	}
+}
+
+// forget removes objects from the catalog.
+func (a *Archive) forget(objects []*object) {
+	a.catalog.remove(objects)
+	var entries []entry
+	for _, o := range objects {
+		entries = append(entries, entry{kind: entryRemoved, name: o.name})
+	}
+	a.save(entries...)
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// expire.go: deletes an object when none of its messages is needed any more.
+
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+const (
+	expiryInterval = time.Minute
+	// deletionDelay is how long an object stays unless it has just reached its age. A consumer may still retry its messages, a
+	// failover may undo the deletion of a topic, and an operator may correct a retention time or a clock.
+	deletionDelay = 23 * time.Hour
+	// overdueAfter is a delay of a deletion that suggests a wrong clock, as in store/overdue.go.
+	overdueAfter = 48 * time.Hour
+	// maxDeletions keeps the deletions of one round from delaying uploads.
+	maxDeletions = 1000
+)
+
+type expiryState struct {
+	at      time.Time
+	overdue bool
+}
+
+// markNeeded sets needed and endMs of each object. A topic whose setting was removed keeps the retention that its objects were
+// written with, so that a lost setting deletes nothing.
+func (a *Archive) markNeeded(objects []*object, nowMs int64) {
+	for _, o := range objects {
+		o.needed, o.endMs = false, 0
+	}
+	for topic, ids := range a.catalog.queueIDs() {
+		p := a.deps.Policy(topic)
+		consumed := a.deps.Consumed(topic)
+		lowest := func(id int32) int64 { return consumed[id] }
+		if a.cfg.Unconsumed {
+			lowest = a.progress.lowest(topic, consumed)
+		}
+		for _, id := range ids {
+			unconsumedFrom := lowest(id)
+			a.catalog.withQueue(queueKey{topic, id}, func(q *queueSpans) {
+				for _, s := range q.spans[q.from(max(p.DeletedAt, q.restartedAt)):] {
+					o, reserve, unconsumed := s.object, p.ReserveHours, p.UnconsumedHours
+					if o.name.unconsumed {
+						unconsumed = cmp.Or(unconsumed, o.name.hours)
+					} else {
+						reserve = cmp.Or(reserve, o.name.hours)
+					}
+					ageMs := nowMs - s.lastMs
+					o.needed = o.needed || ageMs < hoursMs(reserve) || ageMs < hoursMs(unconsumed) && s.end() > unconsumedFrom
+					if s.end() > unconsumedFrom || o.name.unconsumed {
+						reserve = max(reserve, unconsumed)
+					}
+					o.endMs = max(o.endMs, s.lastMs+hoursMs(reserve))
+				}
+			})
+		}
+	}
+}
+
+func (a *Archive) expire(ctx context.Context) (err error) {
+	now := a.deps.Clock.Now()
+	if !a.InUse() || !a.expiry.at.IsZero() && now.Sub(a.expiry.at) < expiryInterval {
+		return nil
+	}
+	a.expiry.at = now
+	objects, nowMs := a.catalog.all(0), now.UnixMilli()
+	a.markNeeded(objects, nowMs)
+	overdue := slices.ContainsFunc(objects, func(o *object) bool { return o.endMs > 0 && nowMs-o.endMs > overdueAfter.Milliseconds() })
+	if overdue && !a.expiry.overdue && a.writes() {
+		a.deps.Log.Warn().Msg("archive objects are days past their retention time, which was lowered, or the system clock is wrong; they will be deleted in one day")
+	}
+	a.expiry.overdue = overdue
+	var gone []*object
+	for _, o := range objects {
+		if o.needed {
+			o.unneededSince = time.Time{}
+			continue
+		}
+		if o.unneededSince.IsZero() {
+			o.unneededSince = now
+		}
+		a.catalog.mu.RLock()
+		missing := o.missing
+		a.catalog.mu.RUnlock()
+		expired := o.endMs > 0 && o.endMs <= nowMs && !overdue || now.Sub(o.unneededSince) >= deletionDelay
+		if expired && a.writes() && err == nil && len(gone) < maxDeletions {
+			err = a.removeObject(ctx, o.name.String())
+			missing = err == nil
+		}
+		if missing {
+			gone = append(gone, o)
+		}
+	}
+	if len(gone) == 0 {
+		return err
+	}
+	a.forget(gone)
+	a.deps.Log.Info().Int("objects", len(gone)).Msg("archive objects have expired")
+	a.logSaveError(a.file.compact(len(objects)-len(gone), func(e entry) bool {
+		o, _ := a.catalog.get(e.name)
+		return o != nil && e.kind != entryRemoved
+	}))
+	return err
+}

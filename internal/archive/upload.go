@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// upload.go: decides which messages of a commit log file need an object, and writes them.
+//
+// A topic that outlives the commit log is archived as soon as a file is full, while the file is in the page cache. All other
+// messages are archived only when their file is about to be deleted. Only the check in Release decides whether it may be.
+
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// slaveGrace is how long a slave leaves the upload of a file to its master. The master may have deleted the file under other
+// settings, or may be Apache RocketMQ.
+const slaveGrace = 2 * time.Minute
+
+// need is a range of messages that no object has.
+type need struct {
+	Extent
+	class
+}
+
+// cursors say how far the commit log has been archived.
+type cursors struct {
+	topics  map[string]int64 // of the topics that are archived early
+	closed  int64            // Bounds.Closed at the last complete pass
+	version string           // Deps.PolicyVersion at the last complete pass
+}
+
+func (c *cursors) rewind(phyOffset int64) {
+	for topic, at := range c.topics {
+		c.topics[topic] = min(at, phyOffset)
+	}
+	c.closed = 0
+}
+
+// needs returns what must be archived before the commit log file from base to end is deleted.
+func (a *Archive) needs(topics []string, base, end int64, withUnconsumed bool) (needs []need) {
+	nowMs := a.nowMs()
+	for _, topic := range topics {
+		p := a.deps.Policy(topic)
+		if !p.archives() {
+			continue
+		}
+		var consumed func(int32) int64
+		for _, e := range a.log.Extents(topic, base, end) {
+			rule := class{hours: p.ReserveHours}
+			if ageMs := max(nowMs-e.LastMs, 0); e.PhyOffset < p.DeletedAt {
+				continue
+			} else if ageMs >= hoursMs(p.ReserveHours) {
+				if !withUnconsumed || ageMs >= hoursMs(p.UnconsumedHours) {
+					continue
+				}
+				if consumed == nil {
+					consumed = a.progress.lowest(topic, a.deps.Consumed(topic))
+				}
+				rule, e.First = class{hours: p.UnconsumedHours, unconsumed: true}, max(e.First, consumed(e.QueueID))
+			}
+			for _, part := range a.catalog.uncovered(e, end) {
+				if a.log.HasRecords(part) {
+					needs = append(needs, need{part, rule})
+				}
+			}
+		}
+	}
+	return needs
+}
+
+func (a *Archive) upload(ctx context.Context) error {
+	err := a.uploadDue(ctx)
+	if err == nil && a.writes() {
+		err = a.uploadEarly(ctx)
+	}
+	if errors.Is(err, ErrGone) {
+		return nil
+	}
+	return err
+}
+
+// uploadDue archives the files that retention is about to delete.
+func (a *Archive) uploadDue(ctx context.Context) error {
+	if !a.writes() && !a.replacesMaster() {
+		return nil
+	}
+	for {
+		bounds := a.log.Bounds()
+		base, ok := a.due.next(bounds)
+		if !ok {
+			return nil
+		}
+		if err := a.write(ctx, a.needs(a.log.Topics(), base, base+bounds.FileBytes, true)); err != nil {
+			return err
+		}
+		a.due.finish(base, base+bounds.FileBytes)
+	}
+}
+
+// replacesMaster reports whether this slave has waited long enough for its master's upload.
+func (a *Archive) replacesMaster() bool {
+	return a.due.blockedFor(a.deps.Clock.Now()) >= slaveGrace && a.deps.CheckCurrent() == nil
+}
+
+// uploadEarly archives the full files for the topics that outlive the commit log.
+func (a *Archive) uploadEarly(ctx context.Context) error {
+	bounds, version := a.log.Bounds(), a.deps.PolicyVersion()
+	if bounds.Closed <= bounds.Start || bounds.Closed == a.cursors.closed && version == a.cursors.version {
+		return nil
+	}
+	topics := slices.DeleteFunc(a.log.Topics(), func(topic string) bool { return a.deps.Policy(topic).ReserveHours <= a.deps.LocalHours() })
+	base := a.startCursors(topics)
+	for base = max(base-base%bounds.FileBytes, bounds.Start); base < bounds.Closed; base += bounds.FileBytes {
+		end := base + bounds.FileBytes
+		behind := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return a.cursors.topics[topic] >= end })
+		if err := errors.Join(a.write(ctx, a.needs(behind, base, end, false)), a.uploadDue(ctx)); err != nil {
+			return err
+		}
+		for _, topic := range behind {
+			a.cursors.topics[topic] = end
+		}
+	}
+	a.cursors.closed, a.cursors.version = bounds.Closed, version
+	return nil
+}
+
+// startCursors keeps the cursors of topics and returns the lowest. A topic without one continues at its first object that is
+// missing, or else at its newest.
+func (a *Archive) startCursors(topics []string) (lowest int64) {
+	known, start := a.cursors.topics, a.log.Bounds().Start
+	a.cursors.topics, lowest = map[string]int64{}, math.MaxInt64
+	var queues map[string][]int32
+	for _, topic := range topics {
+		at, ok := known[topic]
+		if !ok {
+			if queues == nil {
+				queues = a.catalog.queueIDs()
+			}
+			missingAt := int64(math.MaxInt64)
+			for _, id := range queues[topic] {
+				a.catalog.withQueue(queueKey{topic, id}, func(q *queueSpans) {
+					for _, s := range q.spans[q.from(start):] {
+						if !s.object.healthy() {
+							missingAt = min(missingAt, s.phy())
+						} else if !s.object.name.unconsumed {
+							at = max(at, s.phy())
+						}
+					}
+				})
+			}
+			at = min(at, missingAt)
+		}
+		a.cursors.topics[topic], lowest = at, min(lowest, at)
+	}
+	return lowest
+}
+
+// write stores the messages of one commit log file. Each object has one class, so that it expires as a whole.
+func (a *Archive) write(ctx context.Context, needs []need) error {
+	for len(needs) > 0 {
+		a.inUse.Store(true)
+		rule := needs[0].class
+		if err := a.writeObject(ctx, needs, rule); err != nil {
+			return err
+		}
+		a.worked.Notify()
+		needs = slices.DeleteFunc(needs, func(n need) bool { return n.First >= n.End })
+	}
+	return ctx.Err()
+}
+
+// writeObject stores one object, and advances the needs that it has met.
+func (a *Archive) writeObject(ctx context.Context, needs []need, rule class) error {
+	w, err := newWriter(a.fs, a.spool, rule)
+	if err != nil {
+		return err
+	}
+	defer func() { _, _ = w.file.Close(), a.fs.Remove(a.spool) }() // Put may have closed and renamed it
+	var records []byte
+	for i := range needs {
+		for n := &needs[i]; n.class == rule && n.First < n.End && !w.full(); {
+			var next int64
+			records, next, err = a.log.AppendRecords(records[:0], n.Extent, blockBytes)
+			if err = errors.Join(err, ctx.Err()); err == nil && len(records) > 0 {
+				err = w.add(queueKey{n.Topic, n.QueueID}, n.First, next, records)
+			}
+			if n.First = next; err != nil {
+				return fmt.Errorf("failed to archive queue %d of %s: %w", n.QueueID, n.Topic, err)
+			}
+		}
+	}
+	if len(w.index.blocks) == 0 {
+		return nil
+	}
+	size, err := w.finish()
+	if err == nil {
+		err = a.objects.Put(ctx, w.name.String(), w.file, size)
+	}
+	if err != nil {
+		return fmt.Errorf("failed to store %s: %w", w.name, err)
+	}
+	a.save(a.accept(w.name, size, w.index.summary(), true)...)
+	a.health.uploadedBytes.Add(size)
+	a.deps.Log.Info().Stringer("object", w.name).Int64("bytes", size).Int64("messages", w.index.filterBytes/filterBytesPerRecord).Msg("stored an archive object")
+	return nil
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// writer.go: compresses blocks into the temporary file of one object.
+
+package archive
+
+import (
+	"math"
+	"path"
+
+	"github.com/klauspost/compress/zstd"
+
+	"rocketd/protocol/message"
+	"rocketd/vfs"
+)
+
+const (
+	// maxObjectBytes limits the temporary file, which may share a nearly full disk with the commit log.
+	maxObjectBytes = 256 << 20
+	// maxObjectRecords limits the filters, which are read as a whole, to 4 MiB.
+	maxObjectRecords = 2 << 20
+)
+
+type writer struct {
+	file    spooled
+	encoder *zstd.Encoder
+	name    objectName
+	index   index
+	filters []byte
+	buf     []byte
+}
+
+func newWriter(fsys vfs.FS, file string, rule class) (*writer, error) {
+	if err := vfs.MkdirAllSync(fsys, path.Dir(file)); err != nil {
+		return nil, err
+	}
+	f, err := fsys.Open(file, vfs.Truncate)
+	if err != nil {
+		return nil, err
+	}
+	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), // the options are valid
+		zstd.WithEncoderCRC(false), zstd.WithWindowSize(blockBytes))
+	return &writer{file: spooled{f, file}, encoder: encoder, name: objectName{class: rule, lastPhy: -1}}, nil
+}
+
+// add writes the records of a queue's offsets from first to end as one block.
+func (w *writer) add(queue queueKey, first, end int64, records []byte) error {
+	w.buf = w.encoder.EncodeAll(records, w.buf[:0])
+	b := block{queueKey: queue, first: first, end: end, size: int64(len(w.buf)), rawSize: int64(len(records)), crc: checksum(w.buf),
+		firstMs: math.MaxInt64, firstPhy: message.RecordPhyOffset(records)}
+	var last []byte
+	for rest := records; len(rest) > 0; rest = rest[message.RecordSize(rest):] {
+		storeMs := max(message.RecordStoreTimestamp(rest), 0)
+		b.firstMs, b.lastMs, b.records, last = min(b.firstMs, storeMs), max(b.lastMs, storeMs), b.records+1, rest
+	}
+	if b.lastPhy = message.RecordPhyOffset(last); b.lastPhy > w.name.lastPhy {
+		w.name.lastPhy, w.name.recordCRC = b.lastPhy, checksum(last[:message.PeekBytes])
+	}
+	w.name.lastMs = max(w.name.lastMs, b.lastMs)
+	w.filters = append(w.filters, make([]byte, b.records*filterBytesPerRecord)...)
+	filter := bloom(w.filters[w.index.filterBytes:])
+	for rest := records; len(rest) > 0; rest = rest[message.RecordSize(rest):] {
+		filter.add(message.RecordPhyOffset(rest))
+	}
+	_, err := w.file.WriteAt(w.buf, w.index.filtersAt)
+	w.index.add(b)
+	return err
+}
+
+func (w *writer) full() bool {
+	return w.index.filtersAt >= maxObjectBytes || w.index.filterBytes >= maxObjectRecords*filterBytesPerRecord
+}
+
+// finish completes the file and w.name, and returns the file's size.
+func (w *writer) finish() (int64, error) {
+	w.index.filterCRC = checksum(w.filters)
+	encoded := w.index.appendTo(nil)
+	w.name.indexCRC = checksum(encoded)
+	tail := appendFooter(append(w.filters, encoded...), encoded)
+	_, err := w.file.WriteAt(tail, w.index.filtersAt)
+	return w.index.filtersAt + int64(len(tail)), err
+}

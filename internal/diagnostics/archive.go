@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// archive.go: the state of a Broker's archive.
+
+package diagnostics
+
+// Archive is a Broker's report on its archive.
+type Archive struct {
+	Location string `json:"location"`         // a directory, or s3://bucket/prefix
+	Shared   bool   `json:"shared,omitempty"` // all replicas use the same objects
+	Known    bool   `json:"known"`            // the Broker knows the contents of all objects
+
+	Objects     int64 `json:"objects"`
+	Bytes       int64 `json:"bytes"`
+	OldestMs    int64 `json:"oldestMs,omitempty"`    // the age of the oldest message
+	StartOffset int64 `json:"startOffset,omitempty"` // the commit log offset of the oldest message
+
+	Error     string `json:"error,omitempty"` // why the last listing, upload or deletion has failed
+	FailingMs int64  `json:"failingMs,omitempty"`
+	ReadError string `json:"readError,omitempty"` // why the last read has failed, if that was within a minute
+	// BlockedMs is how long retention has been waiting for a commit log file to be archived.
+	BlockedMs int64 `json:"blockedMs,omitempty"`
+
+	Damaged       int64  `json:"damaged,omitempty"`       // objects that are missing or damaged
+	DamagedObject string `json:"damagedObject,omitempty"` // one of them, if its index was read
+	Abandoned     int64  `json:"abandoned,omitempty"`     // objects with messages that the commit log has lost; they are not served
+	// Lost counts the messages that a nearly full disk has cost the archive since the Broker started.
+	Lost int64 `json:"lost,omitempty"`
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// archive.go: adds an archive to some plans. Such a plan has days of idleness near its middle, in which retention deletes the
+// commit log.
+
+package plan
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"rocketd/internal/sim/history"
+	"rocketd/internal/sim/workload"
+)
+
+const (
+	archiveURLKey = "archiveUrl"
+	bucketURL     = "s3://bucket"
+)
+
+// HasArchive reports whether a workload needs the archive.
+func (p Plan) HasArchive() bool {
+	return slices.ContainsFunc(p.SelectedWorkloads(), func(w workload.Workload) bool { return w.Archive })
+}
+
+// HasBucket reports whether the archive is in S3.
+func (p Plan) HasBucket() bool { return p.Keys[archiveURLKey] == bucketURL }
+
+func (p *Plan) chooseArchive(r *rand.Rand, o Options) {
+	if len(o.Workloads) == 0 && len(o.Kinds) == 0 && r.IntN(6) == 0 {
+		p.Workloads = append(p.Workloads, Pick(r, "archive", "archive", "archive-unconsumed"))
+		slices.Sort(p.Workloads)
+	}
+	if _, set := p.Keys[archiveURLKey]; set || !p.HasArchive() {
+		return
+	}
+	// A replica that gets a new disk starts with an empty directory, and the slave of a fixed master needs one after diverging.
+	if p.Mode != history.Single && !p.Mode.FailsOver() || r.IntN(3) > 0 {
+		p.Keys[archiveURLKey] = bucketURL
+	}
+	if r.IntN(3) == 0 {
+		p.Keys["archiveReservedTime"] = workload.ArchiveHours // of the other workloads' topics
+	}
+}
+
+// placeIdle gives a plan with an archive its one period of idleness.
+func (p *Plan) placeIdle(r *rand.Rand) {
+	if !p.HasArchive() {
+		return
+	}
+	kind := Idle
+	if IdleRebuild.appliesTo(*p) && r.IntN(3) == 0 {
+		kind = IdleRebuild
+	}
+	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind == Idle || f.Kind == IdleRebuild })
+	p.Faults = slices.Insert(p.Faults, len(p.Faults)/2, p.newFault(r, kind, 10000))
+}

@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// archive.go: gives the archive access to the commit log, and makes retention wait for it. getarchive.go has the reads.
+
+package store
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"rocketd/internal/archive"
+	"rocketd/protocol/message"
+	"rocketd/vfs"
+)
+
+const (
+	// archiveWait is how long a retention round on a nearly full disk waits for uploads in total.
+	archiveWait = 5 * time.Second
+	// archiveLead is the least share of the disk that is archived ahead of a forced deletion.
+	archiveLead = 0.1
+)
+
+// archiveLog implements archive.Log.
+type archiveLog struct{ s *Store }
+
+func (l archiveLog) Bounds() archive.Bounds {
+	s := l.s
+	b := archive.Bounds{Start: s.log.minOffset(), End: s.log.appended.Load(), FileBytes: s.log.fileSize, FirstMs: s.EarliestStoreTime()}
+	closed := max(min(s.log.flushed.Load(), s.confirm.offset.Load(), s.dispatch.done.Load()), 0)
+	b.Closed = closed - closed%b.FileBytes
+	return b
+}
+
+func (l archiveLog) Head(phyOffset int64) (head []byte, err error) {
+	err = vfs.Guard(func() error {
+		if mapped, seg := l.s.log.slice(phyOffset, message.PeekBytes); seg != nil {
+			defer seg.unpin()
+			head = append(head, mapped...)
+		}
+		return nil
+	})
+	return head, err
+}
+
+func (l archiveLog) Topics() []string { return l.s.queues.topics() }
+
+func (l archiveLog) Queue(topic string, id int32) archive.Queue {
+	if q := l.s.queues.get(topic, id); q != nil {
+		return l.s.localPart(q)
+	}
+	return archive.Queue{Topic: topic, ID: id}
+}
+
+// localPart says where a queue's records begin in the commit log. q.min lags behind while retention trims the queues.
+func (s *Store) localPart(q *queue) archive.Queue {
+	for {
+		trimmedTo, logStart := s.trimmedTo.Load(), s.log.minOffset()
+		first := q.min.Load()
+		if trimmedTo < logStart {
+			first = q.offsetFrom(logStart, q.end.Load())
+		}
+		if s.log.minOffset() == logStart {
+			return archive.Queue{Topic: q.topic, ID: q.id, First: first, LogStart: logStart}
+		}
+	}
+}
+
+func (l archiveLog) Extents(topic string, from, to int64) (extents []archive.Extent) {
+	for _, q := range l.s.queues.topic(topic) {
+		e := archive.Extent{Topic: q.topic, QueueID: q.id, First: q.offsetFrom(from, q.end.Load()), PhyOffset: from, LastMs: math.MaxInt64}
+		// If an entry is unreadable, the whole rest of the queue counts, and AppendRecords reports the error.
+		first, ok := q.entry(e.First)
+		if e.End = q.end.Load(); e.First >= e.End || ok && first.phyOffset >= to {
+			continue
+		}
+		if end := q.endBefore(to); end > e.First && ok {
+			e.End, e.PhyOffset = end, max(first.phyOffset, from)
+		}
+		if last, ok := q.entry(e.End - 1); ok {
+			if storeMs, ok := l.s.storeTimeAt(last.phyOffset); ok {
+				e.LastMs = storeMs
+			}
+		}
+		extents = append(extents, e)
+	}
+	return extents
+}
+
+func (l archiveLog) HasRecords(e archive.Extent) bool {
+	q := l.s.queues.get(e.Topic, e.QueueID)
+	if q == nil {
+		return false
+	}
+	at, _, _ := q.lastFilled(e.First, e.End-1)
+	return at >= e.First
+}
+
+func (l archiveLog) AppendRecords(buf []byte, e archive.Extent, limit int) (_ []byte, next int64, err error) {
+	s, next := l.s, e.First
+	q := s.queues.get(e.Topic, e.QueueID)
+	if q == nil {
+		return nil, 0, archive.ErrGone
+	}
+	var b Batch
+	defer b.Release()
+	scratch := getScratches.Get().(*getScratch)
+	defer getScratches.Put(scratch)
+	err = vfs.Guard(func() error {
+		for next < e.End && len(buf) < limit {
+			n, err := q.read(next, scratch.entries[:min(entriesPerRead, e.End-next)], scratch.raw[:])
+			if err != nil || n == 0 {
+				return errors.Join(err, errCorruptEntry)
+			}
+			for i, u := range scratch.entries[:n] {
+				if len(buf) >= limit {
+					break
+				}
+				if i+prefetchAhead < n && len(b.pins) > 0 {
+					b.prefetch(scratch.entries[i+prefetchAhead])
+				}
+				if !u.isBlank() {
+					rec, seg := b.slice(s.log, u.phyOffset, int64(u.size))
+					if seg == nil || seg.base != e.PhyOffset-e.PhyOffset%seg.size || !recordOf(rec, e.Topic, e.QueueID, next, u.phyOffset) {
+						return errCorruptEntry
+					}
+					buf = append(buf, rec...)
+				}
+				next++
+			}
+		}
+		return nil
+	})
+	if !errors.Is(err, errCorruptEntry) {
+		return buf, next, err
+	}
+	if e.PhyOffset < s.log.minOffset() || s.queues.get(e.Topic, e.QueueID) != q {
+		return nil, 0, archive.ErrGone
+	}
+	if u, ok := q.entry(next); ok && s.isCorrect(q, next, u) { // the queue was recreated or truncated
+		return nil, 0, archive.ErrGone
+	}
+	if errors.Is(s.heal(q, next), errLost) {
+		return buf, next + 1, nil
+	}
+	return nil, 0, err
+}
+
+// tickArchive starts a round of the archive, and tells it which files retention will delete next. They are the expired ones, if
+// retention waits for one, and the oldest ones if the disk is filling up.
+func (s *Store) tickArchive(cfg *Config, p pressure) {
+	if s.deps.Archive == nil {
+		return
+	}
+	if !s.retention.awaitsArchive {
+		s.deps.Archive.Unblock()
+	}
+	segs, dueEnd, ahead := s.log.segments(), int64(0), p.archiveBytes
+	for i := 0; i < len(segs)-1 && (s.retention.awaitsArchive || ahead > 0); i++ {
+		if ahead <= 0 {
+			if age, err := s.segmentAge(segs[i], segs[i+1]); err != nil || age < int64(cfg.FileReservedTime)*time.Hour.Milliseconds() {
+				break
+			}
+		}
+		dueEnd, ahead = segs[i].base+segs[i].size, ahead-segs[i].size
+	}
+	s.retention.awaitsArchive = false
+	s.deps.Archive.Tick(dueEnd)
+}
+
+// keepForArchive reports whether a segment must stay because some of its messages are not archived yet. A forced deletion waits
+// for them until deadline at most.
+func (s *Store) keepForArchive(ctx context.Context, seg *segment, forced bool, deadline time.Time) bool {
+	a := s.deps.Archive
+	if a == nil || a.Release(seg.base, seg.base+seg.size) {
+		return false
+	}
+	if s.retention.awaitsArchive = true; forced {
+		a.Force(ctx, seg.base, seg.base+seg.size, deadline)
+	}
+	return !forced || ctx.Err() != nil
+}
+
+// shrinkArchive frees space in an archive that shares the commit log's partition, and returns the bytes that are still in excess.
+func (s *Store) shrinkArchive(ctx context.Context, cfg *Config, excessBytes int64, lastResort bool) int64 {
+	if segs := s.log.segments(); excessBytes > 0 && cfg.CleanFileForciblyEnable && s.deps.Archive.InUse() && len(segs) > 0 {
+		if freed := s.deps.Archive.Shrink(ctx, segs[0].id, segs[0].base, excessBytes, lastResort); freed > 0 {
+			excessBytes, s.retention.freedInArchive = excessBytes-freed, true
+		}
+	}
+	return excessBytes
+}
