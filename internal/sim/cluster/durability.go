@@ -30,7 +30,7 @@ func (c *cluster) checkDurable(r workload.Record) {
 		return
 	}
 	master, elected := c.hosts[i], c.plan.Mode.FailsOver()
-	if r.Delivered && !elected {
+	if r.Delivered && (!elected || c.plan.HasArchive() && r.PhyOffset < master.group.expiredTo) { // the workload checks the archive
 		return
 	}
 	if current := master.group.master; elected && current != nil && !c.hasRecord(master, r, true) {

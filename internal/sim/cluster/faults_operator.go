@@ -167,6 +167,9 @@ func (f *fault) idleDays() {
 	var resume func()
 	f.unlocked(func() { resume = f.clients.Pause() })
 	end := f.history.BeginFault(history.Fault{Effect: history.Idle, Host: "all"})
+	for _, g := range f.groups {
+		g.expiredTo = g.acknowledged.PhyOffset
+	}
 	f.idle += retention + time.Hour + upTo(f.rand, 24*time.Hour)
 	f.setClocks()
 	if f.plan.HasBucket() && f.oneIn(2) { // unconsumed messages are uploaded only now
