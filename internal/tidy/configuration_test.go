@@ -47,6 +47,7 @@ var (
 		{"Storage", "storePathRootDir checkCRCOnRecover queueTailMaxUnits"},
 		{"Flushing", "flushDiskType"},
 		{"Retention and disk usage", "fileReservedTime"},
+		{"Archive", "archiveUrl"},
 		{"Key index", "messageIndexEnable"},
 		{"Replication and failover", "brokerRole routes haListenPort haMasterAddress enableDLegerCommitLog"},
 		{"Controller mode", "controllerAddr"},
