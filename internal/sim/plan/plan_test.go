@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/sim/history"
+	"rocketd/internal/sim/workload"
 )
 
 func generate(t *testing.T, seed uint64, o Options) Plan {
@@ -37,7 +38,7 @@ func TestSeedsRepeatAndCoverEverything(t *testing.T) {
 	}
 	require.Len(t, modes, len(Modes))
 	require.Len(t, kinds, len(Kinds))
-	require.Subset(t, workloads, workloadNames(history.Elected, true))
+	require.Subset(t, workloads, workloadNames(history.Elected, func(workload.Workload) bool { return true }))
 }
 
 func TestOptionsSelectAFittingCluster(t *testing.T) {
