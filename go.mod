@@ -124,3 +124,6 @@ require (
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260817212433-ac3dfec99bb1 // indirect
 	stathat.com/c/consistent v1.0.0 // indirect
 )
+
+// minio-go imports xid, whose v1.6.0 runs the program ioreg at every start on macOS (TestServersCannotStartPrograms).
+replace github.com/rs/xid => github.com/rs/xid v1.5.0
