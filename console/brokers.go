@@ -63,8 +63,38 @@ func (rq *request) brokers() (*page, error) {
 	}
 	return &page{
 		Nav: "brokers", Live: true, Title: say.T("Brokers"), Lead: say.T("Select a Broker to see its settings."), Tiles: rq.versionTiles(),
-		Findings: rq.findings(func(f *doctor.Finding) bool { return f.Group == nil && f.Topic == "" }), Sections: slices.Concat([]section{s}, rq.failoverSections(), []section{nameServers}),
+		Findings: rq.findings(func(f *doctor.Finding) bool { return f.Group == nil && f.Topic == "" }), Sections: slices.Concat([]section{s}, rq.archiveSections(), rq.failoverSections(), []section{nameServers}),
 	}, nil
+}
+
+// archiveSections lists the archives of the Brokers that use one.
+func (rq *request) archiveSections() []section {
+	s := section{Title: say.T("Archive"), Columns: []column{
+		textColumn(say.T("Broker")), textColumn(say.T("Location")), textColumn(say.T("State")), numberColumn(say.T("Objects")), numberColumn(say.T("Size")), numberColumn(say.T("Oldest message")),
+	}}
+	for _, b := range rq.cluster.Brokers {
+		a := b.Archive()
+		if a == nil {
+			continue
+		}
+		state, oldest := text(say.T("OK")), dash
+		switch {
+		case a.Damaged > 0:
+			state = cell{Text: say.T("damaged"), Level: doctor.Wrong, Note: a.DamagedObject}
+		case a.Error != "" || a.ReadError != "":
+			state = cell{Text: say.T("failing"), Level: doctor.Watch, Note: cmp.Or(a.Error, a.ReadError)}
+		case !a.Known:
+			state = text(say.T("loading"))
+		}
+		if a.Objects > 0 {
+			oldest = rq.age(rq.cluster.At.UnixMilli() - a.OldestMs)
+		}
+		s.add(cell{Text: b.Name, Note: b.Addr}, text(a.Location), state, text(a.Objects), text(say.Bytes(a.Bytes)), oldest)
+	}
+	if len(s.Rows) == 0 {
+		return nil
+	}
+	return []section{s}
 }
 
 // rocketdVersion returns the version and commit of a rocketd Broker, or "" for Apache RocketMQ and rocketd 0.1.0.

@@ -27,6 +27,7 @@ import (
 	"rocketd/admin/ask/asktest"
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/testkit"
 	"rocketd/internal/webhook"
 	"rocketd/web"
@@ -192,6 +193,24 @@ func TestMessagesInAreNotEstimatedBeforeTheRatesWereQueried(t *testing.T) {
 	c.client = fakeCluster{&asktest.Cluster{Brokers: map[string]*asktest.Broker{"a:1": b}}}
 	rq := &request{Console: c, cluster: doctor.Look(c.asker(t.Context(), c.client), nil), rates: &clusterRates{}}
 	require.Equal(t, tile{say.T("Messages in/s"), dash}, rq.messageRates(nil)[0])
+}
+
+func TestTheBrokersPageShowsArchives(t *testing.T) {
+	b := &asktest.Broker{Name: "a"}
+	c := New(web.DefaultConsoleConfig(), Deps{Broker: noBroker{}, Clock: clockwork.NewRealClock()})
+	c.client = fakeCluster{&asktest.Cluster{Brokers: map[string]*asktest.Broker{"a:1": b}}}
+	pageWith := func(report string) string {
+		b.Status = map[string]string{diagnostics.Field: report}
+		c.watcher.latest, c.watcher.viewed = doctor.Look(c.asker(t.Context(), c.client), nil), time.Now()
+		w := httptest.NewRecorder()
+		get(c, w, "brokers")
+		return w.Body.String()
+	}
+	require.NotContains(t, pageWith(`{}`), "Archive")
+	require.Regexp(t, `(?s)Archive.*s3://mq/a.*OK.*1,200.*3(\.0)? GiB.*40 days ago`,
+		pageWith(`{"archive":{"location":"s3://mq/a","known":true,"objects":1200,"bytes":3221225472,"oldestMs":3456000000}}`))
+	require.Regexp(t, `(?s)failing.*Access Denied`, pageWith(`{"archive":{"error":"Access Denied"}}`))
+	require.Regexp(t, `(?s)damaged.*x\.rka`, pageWith(`{"archive":{"damaged":1,"damagedObject":"x.rka"}}`))
 }
 
 // slowBrowser blocks the response until release is closed.

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// attributes.go: findings about topic attributes that a Broker accepts but ignores.
+// attributes.go: a topic's retention attributes, and findings about attributes that a Broker accepts but ignores.
 
 package doctor
 
 import (
 	"slices"
+	"strconv"
+	"time"
 
 	"rocketd/admin/ask"
 	"rocketd/admin/say"
@@ -17,9 +19,9 @@ type ignoredAttributes struct {
 	reserveTime, lite []string
 }
 
-func findIgnoredAttributes(config map[string]string, topics *protocol.TopicConfigTable) (ignored ignoredAttributes) {
-	tiered := config["messageStorePlugIn"] != ""
-	lmq := config["enableLmq"] == "true" && config["enableMultiDispatch"] == "true"
+func findIgnoredAttributes(b *Broker, topics *protocol.TopicConfigTable) (ignored ignoredAttributes) {
+	tiered := b.canArchive || b.Config["messageStorePlugIn"] != ""
+	lmq := b.Config["enableLmq"] == "true" && b.Config["enableMultiDispatch"] == "true"
 	for name, topic := range topics.TopicConfigTable {
 		if topic == nil {
 			continue
@@ -34,6 +36,19 @@ func findIgnoredAttributes(config map[string]string, topics *protocol.TopicConfi
 	return ignored
 }
 
+// readRetention records the retention attributes of a topic on one of its Brokers. The shortest expiry counts.
+func (t *Topic) readRetention(attributes map[string]string) {
+	if len(attributes) == 0 {
+		return
+	}
+	hours, _ := strconv.ParseInt(attributes["reserve.time"], 10, 64)
+	seconds, _ := strconv.ParseInt(attributes["expire.after.seconds"], 10, 32)
+	t.reserveHours = max(t.reserveHours, hours)
+	if expiry := time.Duration(seconds) * time.Second; expiry > 0 && (t.ExpireAfter == 0 || expiry < t.ExpireAfter) {
+		t.ExpireAfter = expiry
+	}
+}
+
 func reserveTimeIgnored(_ *Snapshot, b *Broker) *Finding {
 	topics := b.ignored.reserveTime
 	if b.ID != ask.MasterID || len(topics) == 0 {
@@ -41,8 +56,8 @@ func reserveTimeIgnored(_ *Snapshot, b *Broker) *Finding {
 	}
 	return &Finding{
 		Kind: "reserve-time-ignored", Level: Watch, What: say.T("ignores reserve.time of {1} {1|topic|topics}", len(topics)),
-		Evidence: say.T("The attribute requires tiered storage. Messages of {1} are deleted after {2} hours, like all others.", slices.Min(topics), b.Config["fileReservedTime"]),
-		WayOut:   say.T("Set fileReservedTime to the retention that you need, and reset the attribute with updateTopic --keep -a +reserve.time=-1."),
+		Evidence: say.T("This Broker has neither an archive nor tiered storage. Messages of {1} are deleted after {2} hours, like all others.", slices.Min(topics), b.Config["fileReservedTime"]),
+		WayOut:   say.T("Run a release of rocketd that has the archive. Otherwise set fileReservedTime to the retention that you need, and reset the attribute with updateTopic --keep -a +reserve.time=-1."),
 	}
 }
 

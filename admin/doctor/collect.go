@@ -81,6 +81,7 @@ func Diagnose(a ask.Asker, prev *Snapshot, limits Thresholds) *Snapshot {
 		}
 	})
 	l.sumDiscards()
+	l.dateArchiveLosses()
 	l.compareAccounts()
 	l.keepUnresponsive()
 	l.sortTopics()
@@ -156,7 +157,7 @@ var keptKeys = []string{
 	"brokerPermission", "brokerRole", "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio", "electionVoters", "enableRetryTopicV2", "fileReservedTime",
 	"brokerIP2", "haListenPort", "inSyncReplicas", "haMaxGapNotInSync", "messageDelayLevel", "msgTraceTopicName", "recallMessageEnable", "useServerSideResetOffset",
 	"autoCreateSubscriptionGroup", "enableLmq", "enableMultiDispatch", "messageStorePlugIn", "enableControllerMode", "controllerAddr", "enableDLegerCommitLog",
-	"maxTransferCountOnMessageInMemory", "autoCreateTopicEnable", "messageIndexEnable", "traceOn",
+	"maxTransferCountOnMessageInMemory", "autoCreateTopicEnable", "messageIndexEnable", "traceOn", "archiveReservedTime", "archiveUnconsumedTime",
 }
 
 func (l *collector) queryBroker(b *Broker) error {
@@ -165,6 +166,7 @@ func (l *collector) queryBroker(b *Broker) error {
 		return err
 	}
 	b.Config, b.hasUsers = map[string]string{}, hasUsers(config)
+	_, b.canArchive = config["archiveUrl"]
 	for _, key := range keptKeys {
 		b.Config[key] = config[key]
 	}
@@ -190,12 +192,15 @@ func (l *collector) queryBroker(b *Broker) error {
 		return err
 	}
 	l.readConsumeSettings(b, topics, stats)
-	b.ignored = findIgnoredAttributes(b.Config, topics)
+	b.ignored = findIgnoredAttributes(b, topics)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, cfg := range topics.TopicConfigTable {
 		if cfg != nil {
 			l.addPart(name, Part{b, cfg.ReadQueueNums, cfg.Perm})
+			if b.canArchive {
+				l.topics[name].readRetention(cfg.Attributes)
+			}
 			if cfg.Perm&protocol.PermWrite != 0 && cfg.WriteQueueNums > 0 {
 				l.topics[name].writable = true
 			}

@@ -83,8 +83,8 @@ func (s *Snapshot) discardFindings() (found []*Finding) {
 		if d.explain(f); s.At.Sub(d.Last) > discardCriticalFor {
 			f.Level = Watch
 		}
-		if b := s.serving[d.Broker]; d.Cause == diagnostics.CauseExpired && b != nil && b.Disk().Percent > b.Disk().DeletesFrom {
-			f.WayOut = say.T("The disk of {1} is {2} % full, above diskSpaceCleanForciblyRatio={3}, so it deletes messages before they expire. Free or add disk space.", b.Name, b.Disk().Percent, b.Disk().DeletesFrom)
+		if b := s.serving[d.Broker]; d.Cause == diagnostics.CauseExpired && b != nil {
+			s.adviseOnRetention(f, b, d.Topic)
 		}
 		switch {
 		case g != nil:

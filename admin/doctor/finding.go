@@ -93,6 +93,7 @@ var (
 		unregistered, noMaster, readOnly, diskFull, slaveMissing, slaveLacksMetadata, slaveBehind, timerLate, producersGone, accountsDiffer,
 		reserveTimeIgnored, liteUnsupported, scheduledLost, topicsDiffer, groupsDiffer,
 		syncMasterDoesNotWait, alertsFailing,
+		archiveFailing, archiveDamaged, archiveLost, archiveAbandoned, archiveIncomplete,
 	}
 	clientRules = []func(*Snapshot) []*Finding{topicsReadOnly, sendsFailing, topicsMissing, unknownGroupsBlocked, topicsUnread, transactionsUndecided, routeSkips}
 	groupRules  = []func(*Snapshot, *Group) *Finding{

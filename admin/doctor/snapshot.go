@@ -43,17 +43,18 @@ type Snapshot struct {
 	Controllers   []*Controller   // the quorums that Brokers in controller mode name
 	ReplicaGroups []*ReplicaGroup // the groups with an elected master, sorted by name
 
-	firstAt      time.Time // time of the first snapshot
-	serving      map[string]*Broker
-	groups       map[string]*Group
-	topics       map[string]*Topic
-	problemSince map[string]time.Time // when each problem began, confirmed or not, keyed by Finding.ID
-	limits       Thresholds
-	noRoute      []rejection                        // route queries for unknown topics, as the NameServers report them
-	noRetryRoute []diagnostics.Rejection            // the same for retry topics
-	noTemplate   bool                               // producers get no route of TBW102 with which they can create a topic; set only with noRoute
-	unread       map[string]diagnostics.UnreadTopic // topics with recent messages and no group
-	replicas     map[string][]*Broker               // the master and slaves of each broker name
+	firstAt       time.Time // time of the first snapshot
+	serving       map[string]*Broker
+	groups        map[string]*Group
+	topics        map[string]*Topic
+	problemSince  map[string]time.Time   // when each problem began, confirmed or not, keyed by Finding.ID
+	archiveLosses map[string]archiveLoss // by Broker address
+	limits        Thresholds
+	noRoute       []rejection                        // route queries for unknown topics, as the NameServers report them
+	noRetryRoute  []diagnostics.Rejection            // the same for retry topics
+	noTemplate    bool                               // producers get no route of TBW102 with which they can create a topic; set only with noRoute
+	unread        map[string]diagnostics.UnreadTopic // topics with recent messages and no group
+	replicas      map[string][]*Broker               // the master and slaves of each broker name
 
 	routeCounters []routeCounter
 }
@@ -111,6 +112,7 @@ type Broker struct {
 	undecidedErr error
 	freeBytes    Curve
 
+	canArchive   bool // it implements reserve.time and expire.after.seconds
 	hasUsers     bool
 	accounts     accountDifference
 	consume      consumeSettings
@@ -138,7 +140,10 @@ type Topic struct {
 	Parts   []Part
 	Readers []*Reading // the consumer groups that read the topic, highest lag first
 
-	writable bool // the topic's settings allow sends on at least one Broker
+	ExpireAfter time.Duration // expire.after.seconds, or 0
+
+	reserveHours int64 // reserve.time, or 0
+	writable     bool  // the topic's settings allow sends on at least one Broker
 }
 
 // Part is a topic's queues on one broker name.

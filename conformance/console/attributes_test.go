@@ -3,8 +3,9 @@
 package console_test
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestTopicAttributesWithoutEffect(t *testing.T) {
@@ -12,7 +13,6 @@ func TestTopicAttributesWithoutEffect(t *testing.T) {
 	s := inProcess(t)
 	s.mustAdmin("updateTopic -t archive -a +reserve.time=720")
 	s.mustAdmin("updateTopic -t chats -a +message.type=LITE")
-	s.await("", "ignores reserve.time of 1 topic", "Messages of archive are deleted after 72 hours", "chats has message.type=LITE")
-	s.mustAdmin("updateTopic -t archive -a +reserve.time=-1")
-	s.until(func() string { return "the end of the finding" }, func() bool { return !strings.Contains(s.get("").text, "reserve.time") })
+	s.await("", "chats has message.type=LITE")
+	require.NotContains(t, s.get("").text, "reserve.time", "the archive implements it")
 }

@@ -199,6 +199,10 @@ func (t *Tracer) missing(q Question, searched int, elsewhere []*ask.Message) Out
 			o.doubt(say.T("{1} could not be searched, and may have the message: {2}", b.Name, b.err))
 			continue
 		case isOffsetID && named == b.Name && offset < number(b.status["commitLogMinOffset"]):
+			if b.hasArchive() && t.incomplete.Load() {
+				o.doubt(say.T("The archive of {1} may have the message, but a query has failed.", b.Name))
+				break
+			}
 			return outcome(Expired, doctor.Wrong, say.T("Expired: {1} has deleted the part of its commit log that this ID points to", b.Name), b.horizon())
 		case b.config["messageIndexEnable"] == "false":
 			o.doubt(say.T("{1} has messageIndexEnable=false, so it finds a message only by its offset message ID.", b.Name))
@@ -231,7 +235,9 @@ func (t *Tracer) missing(q Question, searched int, elsewhere []*ask.Message) Out
 	}
 	o.add(slices.Concat(first(maxDetails, sends), first(maxDetails, discards), first(maxDetails, horizons))...)
 	topics, _ := t.topicsToSearch(q)
-	if covered && !o.Uncertain && searched == len(topics) && len(sends)+len(discards) == 0 {
+	expiries := t.expiries(topics, sent)
+	o.add(first(maxDetails, expiries)...)
+	if covered && !o.Uncertain && searched == len(topics) && len(sends)+len(discards)+len(expiries) == 0 {
 		o.add(say.T("The ID dates from {1}, if the producer has this time zone, and every Broker's store covers that time. If send returned this ID and the topic still exists, the producer uses another cluster: check its NameServer address and instanceName.", sent))
 		return o
 	}
@@ -269,7 +275,24 @@ func (s *brokerState) storeStart() time.Time {
 	return time.UnixMilli(ms)
 }
 
+// expiries names the topics whose expire.after.seconds may hide a message that was sent at a time, which is zero if unknown.
+func (t *Tracer) expiries(topics []string, sent time.Time) (lines []say.Phrase) {
+	age := t.Asker.Clock.Since(sent) // negative if the producer has another time zone
+	for _, name := range topics {
+		if after := t.Cluster.Topic(name).ExpireAfter; after > 0 && (age < 0 || age >= after) && t.mayRead(name) {
+			lines = append(lines, say.T("Messages of {1} expire after {2} (expire.after.seconds), and are then no longer found.", name, after))
+		}
+	}
+	return lines
+}
+
+func (s *brokerState) hasArchive() bool { return s.report != nil && s.report.Archive != nil }
+
 func (s *brokerState) horizon() say.Phrase {
+	if s.hasArchive() {
+		return say.T("{1} has deleted its commit log from before {2}. Its archive has only the older messages that reserve.time, archiveReservedTime or archiveUnconsumedTime keep, and finds them only by their offset message ID.",
+			s.Name, time.UnixMilli(number(s.status["earliestMessageTimeStamp"])))
+	}
 	return say.T("{1} has deleted the messages from before {2}, after fileReservedTime={3} or to free disk space.", s.Name, time.UnixMilli(number(s.status["earliestMessageTimeStamp"])), s.config["fileReservedTime"])
 }
 
