@@ -198,7 +198,8 @@ func TestUnsupportedKeysWarn(t *testing.T) {
 	path = mustWrite(t, "messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore\n")
 	_, err = Load(path, &brokerConfig{})
 	require.EqualError(t, err, path+":1: messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore: "+
-		"store plug-ins such as tiered storage are not supported: messages that the plug-in keeps beyond fileReservedTime would be lost")
+		"store plug-ins such as tiered storage are not supported: messages that the plug-in keeps beyond fileReservedTime would be lost; "+
+		"rocketd has its own archive (archiveUrl, archiveReservedTime and the topic attribute reserve.time)")
 }
 
 // Encodings and line endings do not change the values.

@@ -91,7 +91,7 @@ func migrateBack(o *options, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "Store: %s\n", cfg.StorePathRootDir)
 	printSection(w, "Prepared", report.Counts)
-	printSection(w, "Warnings", report.Warnings)
+	printSection(w, "Warnings", append(report.Warnings, archiveOf(cfg).rollbackWarnings(context.Background())...))
 	_, err = fmt.Fprintln(w, "\nOK: start Apache RocketMQ with this configuration and store.")
 	return err
 }

@@ -25,7 +25,7 @@ const storeDirArg = "the store directory of a stopped Broker (storePathRootDir, 
 func storeCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "store", Short: "Check, dump or repair the store directory of a stopped Broker"}
 	var file string
-	cmd.PersistentFlags().StringVarP(&file, "configFile", "c", "", "the Broker's configuration file, if it changes store paths or file sizes")
+	cmd.PersistentFlags().StringVarP(&file, "configFile", "c", "", "the Broker's configuration file, if it changes store paths, file sizes or archiveUrl")
 	cmd.AddCommand(storeCheckCommand(&file), storeDumpCommand(&file), storeRepairCommand(&file))
 	requireSubcommand(cmd)
 	return cmd
@@ -67,21 +67,34 @@ func pathExists(name string) bool {
 }
 
 func storeCheckCommand(file *string) *cobra.Command {
-	return &cobra.Command{
+	var download bool
+	cmd := &cobra.Command{
 		Use: "check DIR", Short: "Check a store for corruption; prints one line for each finding, and exits with 1 if the store is damaged", Args: requireArgs(1, 1, storeDirArg),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := existingStoreConfig(args[0], *file)
 			if err != nil {
 				return err
 			}
-			return checkStore(cmd, cfg, args[0], "damaged")
+			return checkStore(cmd, cfg, *file, args[0], "damaged", download)
 		},
 	}
+	cmd.Flags().BoolVar(&download, "s3", false, "also verify an archive in S3, which downloads all of its objects")
+	return cmd
 }
 
 // checkStore prints the problems found in a store, or that there are none. damagedIs is "damaged" or "still damaged".
-func checkStore(cmd *cobra.Command, cfg store.Config, dir, damagedIs string) error {
-	damaged, err := store.Check(vfs.OS, cfg, printFinding, meta.CheckTables)
+func checkStore(cmd *cobra.Command, cfg store.Config, file, dir, damagedIs string, download bool) error {
+	archived, err := findArchive(dir, file)
+	if err != nil {
+		return err
+	}
+	damaged, err := store.Check(vfs.OS, cfg, printFinding, meta.CheckTables, func(d store.CheckDir) error {
+		intact, err := archived.check(cmd.Context(), download, d.Say)
+		if intact > 0 {
+			fmt.Fprintf(cmd.OutOrStdout(), "%s: archive objects verified: %d\n", archived.location, intact)
+		}
+		return err
+	})
 	if err == nil && damaged > 0 {
 		err = fmt.Errorf("%s is %s: %d findings", dir, damagedIs, damaged)
 	}
@@ -93,17 +106,25 @@ func checkStore(cmd *cobra.Command, cfg store.Config, dir, damagedIs string) err
 
 func storeDumpCommand(file *string) *cobra.Command {
 	return &cobra.Command{
-		Use: "dump DIR [FILE]", Short: "Print a summary of a store, or the entries of one FILE (a path relative to DIR)", Args: requireArgs(1, 2, storeDirArg),
-		RunE: func(_ *cobra.Command, args []string) error {
+		Use: "dump DIR [FILE]", Short: "Print a summary of a store, or the entries of one FILE (a path relative to DIR, or an archive object)", Args: requireArgs(1, 2, storeDirArg),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := existingStoreConfig(args[0], *file)
 			if err != nil {
 				return err
 			}
-			name := ""
-			if len(args) == 2 {
-				name = args[1]
+			archived, err := findArchive(args[0], *file)
+			switch {
+			case err != nil:
+				return err
+			case len(args) == 2 && objectIn(args[1]) != "":
+				return archived.dumpObject(cmd.Context(), objectIn(args[1]), os.Stdout)
+			case len(args) == 2:
+				return store.Dump(vfs.OS, cfg, args[1], os.Stdout)
 			}
-			return store.Dump(vfs.OS, cfg, name, os.Stdout)
+			if err := store.Dump(vfs.OS, cfg, "", os.Stdout); err != nil {
+				return err
+			}
+			return archived.dumpList(cmd.Context(), os.Stdout)
 		},
 	}
 }
@@ -121,7 +142,7 @@ func storeRepairCommand(file *string) *cobra.Command {
 			if err := store.Repair(cfg, deps, cut, printFinding, meta.RepairTables); err != nil {
 				return err
 			}
-			return checkStore(c, cfg, args[0], "still damaged")
+			return checkStore(c, cfg, *file, args[0], "still damaged", false)
 		},
 	}
 	cmd.Flags().BoolVar(&cut, "cut", false, "truncate the commit log at the first corrupt record; the original files are kept in DIR/damaged-<ms>")

@@ -24,15 +24,8 @@ import (
 // configured storePathRootDir may have parts outside itself. Any other dir is taken for a copy of that store, and
 // must also pass copyChecks.
 func storeConfig(dir, file string, copyChecks ...func(store.Config) error) (store.Config, error) {
-	p, loaded := newProcess(), broker.DefaultConfig()
-	loaded.StorePathRootDir = filepath.Join(p.home, "store")
-	p.java.applyDefaults(&loaded)
-	if file != "" {
-		if _, err := conf.Load(file, &loaded); err != nil {
-			return loaded.Config, err
-		}
-	}
-	if _, err := applyEnvironment(&loaded); err != nil {
+	loaded, err := loadStoreKeys(file)
+	if err != nil {
 		return loaded.Config, err
 	}
 	cfg, original := loaded.Config, loaded.StorePathRootDir
@@ -50,13 +43,27 @@ func storeConfig(dir, file string, copyChecks ...func(store.Config) error) (stor
 	if resolve(dir) == resolve(original) {
 		return cfg, checkNotInRunningStore(cfg)
 	}
-	err := checkSelfContained(cfg, original)
+	err = checkSelfContained(cfg, original)
 	for _, check := range copyChecks {
 		if err == nil {
 			err = check(cfg)
 		}
 	}
 	return cfg, err
+}
+
+// loadStoreKeys returns the Broker's configuration from the environment, and from file if that is given.
+func loadStoreKeys(file string) (broker.Config, error) {
+	p, loaded := newProcess(), broker.DefaultConfig()
+	loaded.StorePathRootDir = filepath.Join(p.home, "store")
+	p.java.applyDefaults(&loaded)
+	if file != "" {
+		if _, err := conf.Load(file, &loaded); err != nil {
+			return loaded, err
+		}
+	}
+	_, err := applyEnvironment(&loaded)
+	return loaded, err
 }
 
 func splitPaths(value string) (paths []string) {

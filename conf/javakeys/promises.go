@@ -27,5 +27,5 @@ var Promises = map[string]Promise{
 	"enableControllerInNamesrv": {"false", "only mqnamesrv can run a controller in its process: put the key into namesrv.conf, or run mqcontroller", false},
 	"clusterTest":               {"false", "this key has no effect: topic routes are not looked up in other environments", false},
 
-	"messageStorePlugIn": {"", "store plug-ins such as tiered storage are not supported: messages that the plug-in keeps beyond fileReservedTime would be lost", true},
+	"messageStorePlugIn": {"", "store plug-ins such as tiered storage are not supported: messages that the plug-in keeps beyond fileReservedTime would be lost; rocketd has its own archive (archiveUrl, archiveReservedTime and the topic attribute reserve.time)", true},
 }

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// storearchive.go: the archive's part of `rocketd store` and `rocketd migrate back`. These only read objects.
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"rocketd/broker"
+	"rocketd/internal/archive"
+	"rocketd/internal/archive/s3"
+	"rocketd/protocol/message"
+	"rocketd/store"
+	"rocketd/vfs"
+)
+
+// storeArchive is the place of a store's archive objects.
+type storeArchive struct {
+	location string
+	bucket   archive.Bucket // its name is empty for a directory
+	// elsewhere means that the store has used an archiveUrl that the configuration lacks.
+	elsewhere bool
+}
+
+func archiveOf(cfg broker.Config) (a storeArchive) {
+	if cfg.BrokerName == "" && cfg.ArchiveURL != "" {
+		cfg.BrokerName = thisHost().Name // as at a start
+	}
+	a.location, a.bucket = cfg.ArchivePlace()
+	a.elsewhere = cfg.ArchiveURL == "" && !pathExists(a.location) && pathExists(filepath.Join(cfg.StorePathRootDir, "archive.catalog"))
+	return a
+}
+
+// findArchive returns the archive of the store in dir, which may be a copy of the one that file configures.
+func findArchive(dir, file string) (storeArchive, error) {
+	cfg, err := loadStoreKeys(file)
+	if err != nil {
+		return storeArchive{}, err
+	}
+	if cfg.ArchiveURL != "" {
+		if _, _, err := archive.ParseURL(cfg.ArchiveURL); err != nil {
+			return storeArchive{}, err
+		}
+	}
+	original := cfg.StorePathRootDir
+	cfg.StorePathRootDir = filepath.Clean(dir)
+	a := archiveOf(cfg)
+	if cfg.ArchiveURL != "" && !a.inS3() {
+		a.location = filepath.ToSlash(relocate(a.location, original, cfg.StorePathRootDir))
+	}
+	return a, nil
+}
+
+func (a storeArchive) inS3() bool { return a.bucket.Name != "" }
+
+func (a storeArchive) open() (archive.Objects, error) {
+	if a.inS3() {
+		return s3.Open(a.bucket, nil)
+	}
+	return archive.NewDirectory(vfs.OS, a.location), nil
+}
+
+func (a storeArchive) list(ctx context.Context) (archive.Objects, []archive.Stored, error) {
+	objects, err := a.open()
+	if err != nil {
+		return nil, nil, err
+	}
+	all, err := archive.List(ctx, objects)
+	if err != nil {
+		return nil, nil, fmt.Errorf("failed to list the archive %s: %w", a.location, err)
+	}
+	return objects, all, nil
+}
+
+// check verifies every object, and returns how many are intact. It reads a bucket only if download is set.
+func (a storeArchive) check(ctx context.Context, download bool, say func(store.Finding)) (intact int, err error) {
+	switch {
+	case a.elsewhere:
+		say(store.Finding{File: a.location, Offset: -1, Text: "the store has used an archive that is not here; if archiveUrl is set, pass the Broker's configuration with -c"})
+		return 0, nil
+	case a.inS3() && !download:
+		say(store.Finding{File: a.location, Offset: -1, Text: "the archive was not checked; check --s3 downloads and verifies all of its objects"})
+		return 0, nil
+	}
+	objects, all, err := a.list(ctx)
+	for _, o := range all {
+		f := store.Finding{File: a.location + "/" + o.Name, Offset: -1}
+		if o.Abandoned {
+			f.Text = "abandoned: the commit log has lost its messages, so it is not served"
+			say(f)
+			continue
+		}
+		switch failure := archive.Walk(ctx, objects, o, func(*message.View) {}); {
+		case failure == nil:
+			intact++
+		case errors.Is(failure, fs.ErrNotExist): // a running replica deletes expired objects
+			f.Text = "deleted during the check"
+			say(f)
+		default:
+			f.Damage, f.Text = true, failure.Error()
+			say(f)
+		}
+	}
+	return intact, err
+}
+
+// dumpList prints one line for each object.
+func (a storeArchive) dumpList(ctx context.Context, to io.Writer) error {
+	_, all, err := a.list(ctx)
+	w := bufio.NewWriter(to)
+	for _, o := range all {
+		state := ""
+		if o.Abandoned {
+			state = ", abandoned"
+		}
+		fmt.Fprintf(w, "%s/%s: %d bytes%s\n", a.location, o.Name, o.Size, state)
+	}
+	return errors.Join(err, w.Flush())
+}
+
+// objectIn returns the name of the object at the end of a path, or "".
+func objectIn(file string) string {
+	if name := path.Base(filepath.ToSlash(file)); archive.IsObjectName(name) {
+		return name
+	}
+	return ""
+}
+
+// dumpObject prints an object's records as store.Dump prints those of a commit log file.
+func (a storeArchive) dumpObject(ctx context.Context, name string, to io.Writer) error {
+	objects, err := a.open()
+	if err != nil {
+		return err
+	}
+	w, separators := bufio.NewWriter(to), strings.NewReplacer("\x01", "=", "\x02", " ")
+	o, err := archive.Find(ctx, objects, name)
+	if err == nil {
+		err = archive.Walk(ctx, objects, o, func(v *message.View) {
+			fmt.Fprintf(w, "%d: %d bytes, %s/%d/%d, stored %d, sysFlag %d, body %d bytes, %s\n", v.PhyOffset, v.Size, v.Topic, v.QueueID, v.QueueOffset,
+				v.StoreTimestampMs, v.SysFlag, len(v.Body), strconv.QuoteToGraphic(separators.Replace(string(v.Properties))))
+		})
+	}
+	if err != nil {
+		err = fmt.Errorf("archive %s: %w", a.location, err)
+	}
+	return errors.Join(err, w.Flush())
+}
+
+// rollbackWarnings says what Apache RocketMQ will miss. It does not connect to S3.
+func (a storeArchive) rollbackWarnings(ctx context.Context) []string {
+	where := "the archive " + a.location
+	if a.elsewhere {
+		where = "this store's archive"
+	} else if !a.inS3() {
+		if _, all, err := a.list(ctx); err == nil && len(all) == 0 {
+			return nil
+		}
+	}
+	return []string{"Apache RocketMQ will not see the messages that are only in " + where + ", and its consumers will skip them. " +
+		"It deletes all messages after fileReservedTime, and does not delete archive objects"}
+}
