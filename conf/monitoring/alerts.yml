@@ -37,3 +37,11 @@ groups:
       - alert: DiskFillsUp # a Broker deletes early from diskMaxUsedSpaceRatio on, and takes nothing from 0.9 on
         expr: predict_linear(rocketd_store_disk_used_ratio[6h], 24 * 3600) > 0.9
         for: 30m
+      - alert: ArchiveIsFailing # commit log files are kept until they are archived or the disk is nearly full
+        expr: rocketd_archive_failing == 1
+        for: 5m
+      - alert: ArchiveIsDamaged # consumers stop at the messages of these objects
+        expr: rocketd_archive_damaged_objects > 0
+        for: 1m
+      - alert: ArchiveLostMessages # a nearly full disk has deleted messages that the archive should keep
+        expr: increase(rocketd_archive_lost_messages_total[10m]) > 0

@@ -27,6 +27,8 @@ var (
 	production = []string{"-f", chart + "/values-production.yaml"}
 	everything = append([]string{
 		"--set", "console.ingress.host=mq.example.com,monitoring.podMonitor=true,broker.config.mappedFileSizeCommitLog=1073741824",
+		"--set", "archive.existingSecret=mq-s3,broker.config.archiveUrl=s3://bucket/mq,broker.config.objectStoreEndpoint=https://s3.invalid",
+		"--set", "broker.config.objectStoreRegion=local,broker.config.objectStorePathStyle=true,broker.config.archiveReservedTime=720,broker.config.archiveUnconsumedTime=8760",
 		"--set-file", "monitoring.rules=../../conf/monitoring/alerts.yml,monitoring.dashboard=../../conf/monitoring/grafana.json",
 	}, append(production, "-f", "../bench/failoverbench/kubernetes-values.yaml")...)
 )
@@ -48,7 +50,12 @@ type object struct {
 			Spec struct {
 				Containers []struct {
 					Args []string
-					Env  []struct{ Name, Value string }
+					Env  []struct {
+						Name, Value string
+						ValueFrom   struct {
+							Secret struct{ Name, Key string } `yaml:"secretKeyRef"`
+						} `yaml:"valueFrom"`
+					}
 				}
 			}
 		}
@@ -96,6 +103,7 @@ func TestServersAcceptTheRenderedConfiguration(t *testing.T) {
 	}{
 		{small, "StatefulSet/mq-broker-a", "brokerIP1=mq-broker-a-1.default.svc.cluster.local"},
 		{full, "StatefulSet/mq-broker-a", "mappedFileSizeCommitLog=1073741824"},
+		{full, "StatefulSet/mq-broker-a", "archiveUnconsumedTime=8760"},
 		{full, "StatefulSet/mq-namesrv", "namesrvAuthenticationEnabled=true"},
 		{full, "Deployment/mq-proxy", "tlsKeyPath=/etc/rocketd/tls/tls.key"},
 	} {
@@ -117,6 +125,21 @@ func TestServersAcceptTheRenderedConfiguration(t *testing.T) {
 	}
 }
 
+func TestOnlyBrokersGetTheArchiveCredentials(t *testing.T) {
+	found := map[string][]string{}
+	for name, o := range render(t, everything...) {
+		for _, container := range o.Spec.Template.Spec.Containers {
+			for _, v := range container.Env {
+				if v.ValueFrom.Secret.Name == "mq-s3" {
+					require.True(t, strings.HasPrefix(name, "StatefulSet/mq-broker-"), name)
+					found[name] = append(found[name], v.Name+"="+v.ValueFrom.Secret.Key)
+				}
+			}
+		}
+	}
+	require.Equal(t, []string{"AWS_ACCESS_KEY_ID=AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY=AWS_SECRET_ACCESS_KEY"}, found["StatefulSet/mq-broker-a"])
+}
+
 func TestUnsafeValuesAreRejected(t *testing.T) {
 	for values, want := range map[string]string{
 		`broker.groups=[{"name":"a","replicas":2}]`:                           "/broker/groups/0/replicas",
@@ -127,6 +150,9 @@ func TestUnsafeValuesAreRejected(t *testing.T) {
 		`broker.config.storePathRootDir="/tmp"`:                               "the chart manages this key",
 		`broker.config.brokerName="a\nb"`:                                     "/broker/config/brokerName",
 		`broker.config.metricsCredentials="a:b"`:                              "would be stored in a ConfigMap",
+		`broker.config.objectStoreAccessKey="id"`:                             "use archive.existingSecret",
+		`broker.config.archiveUrl="/tmp/archive"`:                             "must be s3://bucket/prefix",
+		`broker.config.archiveUrl="s3://bucket"`:                              "needs broker.config.objectStoreEndpoint",
 		`broker.replica=3`:                                                    "'replica' not allowed",
 		`nameserver.replicas=0`:                                               "more than one Broker needs",
 		`external.type="NodePort"`:                                            "needs external.host",

@@ -178,3 +178,31 @@ tests:
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: {cluster: prod, node_id: broker-a}
+
+  - name: an archive that keeps failing, and one that recovers
+    interval: 1m
+    input_series:
+      - {series: 'rocketd_archive_failing{cluster="prod", node_id="broker-a"}', values: 1x10}
+      - {series: 'rocketd_archive_failing{cluster="staging", node_id="broker-a"}', values: 1 1 0 1x7}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: ArchiveIsFailing
+        exp_alerts:
+          - exp_labels: {cluster: prod, node_id: broker-a}
+
+  - name: an archive has a damaged object, and loses messages once
+    interval: 1m
+    input_series:
+      - {series: 'rocketd_archive_damaged_objects{cluster="prod", node_id="broker-a"}', values: 0 1x20}
+      - {series: 'rocketd_archive_damaged_objects{cluster="staging", node_id="broker-a"}', values: 0x20}
+      - {series: 'rocketd_archive_lost_messages_total{cluster="prod", node_id="broker-a"}', values: 0 0 50x20}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: ArchiveIsDamaged
+        exp_alerts:
+          - exp_labels: {cluster: prod, node_id: broker-a}
+      - eval_time: 3m
+        alertname: ArchiveLostMessages
+        exp_alerts:
+          - exp_labels: {cluster: prod, node_id: broker-a}
+      - {eval_time: 20m, alertname: ArchiveLostMessages}

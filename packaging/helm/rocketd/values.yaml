@@ -71,6 +71,10 @@ tls:
   existingSecret: "" # has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them
   enforcing: false # reject clients without TLS
 
+# To archive messages in S3, set archiveUrl and objectStoreEndpoint in broker.config. See docs/reference/helm-chart.md.
+archive:
+  existingSecret: "" # has the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+
 console:
   ingress:
     host: "" # if set, an Ingress publishes the console

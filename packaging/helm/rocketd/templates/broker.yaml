@@ -39,6 +39,10 @@ containers:
       - {name: RMQ_PROXY_HOME, value: /etc/rocketd}
       {{- end }}
       {{- include "rocketd.accountEnv" $root | nindent 6 }}
+      {{- with ($v.archive).existingSecret }}
+      - {name: AWS_ACCESS_KEY_ID, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: AWS_ACCESS_KEY_ID}}}
+      - {name: AWS_SECRET_ACCESS_KEY, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: AWS_SECRET_ACCESS_KEY}}}
+      {{- end }}
       {{- with $v.broker.env }}{{ toYaml . | nindent 6 }}{{ end }}
     ports:
       - {name: remoting, containerPort: 10911}

@@ -29,9 +29,19 @@
 {{- range $key, $_ := (get $v $server).config }}
 {{- if or (has $key $managed) (hasPrefix "storePath" $key) }}
 {{- fail (printf "%s.config.%s cannot be set, because the chart manages this key" $server $key) }}
+{{- else if has $key (list "objectStoreAccessKey" "objectStoreSecretKey") }}
+{{- fail (printf "%s.config.%s would be stored in a ConfigMap: use archive.existingSecret" $server $key) }}
 {{- else if regexMatch "(?i)password|secret|credential|authenticationuser|webhookurl|exporterheader" $key }}
 {{- fail (printf "%s.config.%s would be stored in a ConfigMap: set its ROCKETD_ variable from a Secret, in %s.env" $server $key $server) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- with $v.broker.config.archiveUrl }}
+{{- if not (hasPrefix "s3://" (toString .)) }}
+{{- fail "broker.config.archiveUrl must be s3://bucket/prefix, because a Broker's only volume is its store; leave it out to archive there" }}
+{{- else if not $v.broker.config.objectStoreEndpoint }}
+{{- fail "broker.config.archiveUrl needs broker.config.objectStoreEndpoint, the URL of the S3 server" }}
 {{- end }}
 {{- end }}
 
