@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"rocketd/internal/archive"
 	"rocketd/internal/attribute"
@@ -37,7 +36,7 @@ type ArchiveSettings struct {
 	// Rate limit of uploads to S3, in bytes per second. 0 is no limit.
 	ArchiveBytesPerSecond int64 `conf:"archiveBytesPerSecond,static"`
 
-	// URL of the S3 server, without the bucket, such as `https://oss-cn-hangzhou.aliyuncs.com`.
+	// URL of the S3 server, without the bucket, such as `https://s3.oss-cn-hangzhou.aliyuncs.com`.
 	ObjectStoreEndpoint string `conf:"objectStoreEndpoint,static"`
 	// Region of the bucket. If empty, the region in an AWS endpoint, or else `us-east-1`.
 	ObjectStoreRegion string `conf:"objectStoreRegion,static"`
@@ -166,10 +165,7 @@ func (b *Broker) archivePolicy(name string) archive.Policy {
 			p.UnconsumedHours = 0 // its groups read light queues, which are not archived
 		}
 	}
-	if ttlMs := b.expiryMs(name); ttlMs > 0 {
-		hours := (ttlMs-1)/time.Hour.Milliseconds() + 1
-		p.ReserveHours, p.UnconsumedHours = min(p.ReserveHours, hours), min(p.UnconsumedHours, hours)
-	}
+	p.ExpiryMs = b.expiryMs(name)
 	p.DeletedAt, _ = b.topics.Tombstone(name)
 	return p
 }

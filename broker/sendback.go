@@ -52,12 +52,12 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 	if err != nil {
 		return nil, err
 	}
-	m, err := b.verifiedMessage(h.PhyOffset)
+	m, err := b.requestedMessage(c, h.PhyOffset)
 	if errors.Is(err, store.ErrNotFound) || err == nil && b.positions.MayBeReused(h.PhyOffset) && isOtherMessage(m, h.OriginMsgID) {
 		return nil, protocol.Errorf(protocol.SystemError, "look message by offset failed, %d", h.PhyOffset)
 	}
 	if err != nil {
-		return nil, err
+		return nil, b.readError(err)
 	}
 	back, err := b.retryOrDLQMessage(m, retry, group, h, maxReconsume(c, group, h.MaxReconsumeTimes))
 	if err != nil {

@@ -27,11 +27,13 @@ type archiveLog struct{ s *Store }
 
 func (l archiveLog) Bounds() archive.Bounds {
 	s := l.s
-	b := archive.Bounds{Start: s.log.minOffset(), End: s.log.appended.Load(), FileBytes: s.log.fileSize, FirstMs: s.EarliestStoreTime()}
+	b := archive.Bounds{Start: s.log.minOffset(), End: s.log.appended.Load(), FileBytes: s.log.fileSize}
 	closed := max(min(s.log.flushed.Load(), s.confirm.offset.Load(), s.dispatch.done.Load()), 0)
 	b.Closed = closed - closed%b.FileBytes
 	return b
 }
+
+func (l archiveLog) FirstStoreMs() int64 { return l.s.EarliestStoreTime() }
 
 func (l archiveLog) Head(phyOffset int64) (head []byte, err error) {
 	err = vfs.Guard(func() error {
@@ -53,13 +55,14 @@ func (l archiveLog) Queue(topic string, id int32) archive.Queue {
 	return archive.Queue{Topic: topic, ID: id}
 }
 
-// localPart says where a queue's records begin in the commit log. q.min lags behind while retention trims the queues.
+// localPart says where a queue's records begin in the commit log. q.min lags behind from the deletion of a segment
+// until retention has trimmed the queues, even across a restart.
 func (s *Store) localPart(q *queue) archive.Queue {
 	for {
 		trimmedTo, logStart := s.trimmedTo.Load(), s.log.minOffset()
 		first := q.min.Load()
 		if trimmedTo < logStart {
-			first = q.offsetFrom(logStart, q.end.Load())
+			first = max(q.gallop(first, q.end.Load(), func(u cqEntry) bool { return u.phyOffset >= logStart }), q.min.Load())
 		}
 		if s.log.minOffset() == logStart {
 			return archive.Queue{Topic: q.topic, ID: q.id, First: first, LogStart: logStart}
@@ -93,8 +96,12 @@ func (l archiveLog) HasRecords(e archive.Extent) bool {
 	if q == nil {
 		return false
 	}
-	at, _, _ := q.lastFilled(e.First, e.End-1)
-	return at >= e.First
+	for at := e.End - 1; at >= e.First; at-- {
+		if at, _, _ = q.lastFilled(e.First, at); at >= e.First && !l.s.healer.hasLost(q, at) {
+			return true
+		}
+	}
+	return false
 }
 
 func (l archiveLog) AppendRecords(buf []byte, e archive.Extent, limit int) (_ []byte, next int64, err error) {

@@ -34,7 +34,7 @@ func (s *Store) firstUnexpired(q *queue, from int64) (first, sinceMs int64) {
 		}
 	}
 	found := &expiry{ttlMs: ttlMs, atMs: nowMs, untilMs: nowMs + expiryStepMs}
-	found.first = q.search(low, end, func(u cqEntry) bool {
+	found.first = q.gallop(low, end, func(u cqEntry) bool {
 		storeMs, ok := s.storeTimeAt(u.phyOffset)
 		return !ok && !s.removed(u) || storeMs >= sinceMs
 	})

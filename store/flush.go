@@ -232,6 +232,8 @@ func (s *Store) flushLog() error {
 // (rocketd.queues) is overdue. If no dirty file is left, the checkpoint advances to the offset that was
 // dispatched when the call started.
 func (s *Store) flushQueues(minBytes int64) error {
+	s.flushingQueues.Lock()
+	defer s.flushingQueues.Unlock()
 	if err := s.failed(); err != nil {
 		return err
 	}
@@ -275,6 +277,20 @@ func (s *Store) flushQueues(minBytes int64) error {
 		return err
 	}
 	return s.saveList(list, generation) // failing to write the list does not fail the store
+}
+
+// flushQueuesBefore makes the consume queue entries and the queue list durable up to a commit log offset. Recovery cannot
+// rebuild them from a deleted segment, and would move the ends of idle queues back.
+func (s *Store) flushQueuesBefore(phyOffset int64) error {
+	s.dispatch.mu.Lock()
+	l := &s.dispatch.listed
+	covered := l.coveredTo >= phyOffset
+	l.stale = l.stale || !covered
+	s.dispatch.mu.Unlock()
+	if covered {
+		return nil
+	}
+	return s.flushQueues(0)
 }
 
 // takeUnsynced returns the files to fsync, and whether no other file is dirty. The caller holds the dispatch lock.

@@ -234,6 +234,8 @@ func (s *Store) get(r *GetRequest) (*Batch, error) {
 	switch {
 	case b.MaxOffset == 0:
 		b.Status, b.NextOffset = NoMessageInQueue, s.corrected(r.Offset, 0)
+	case r.Offset < b.MinOffset && in.first > in.local.First: // expired, on a slave's master too
+		b.Status, b.NextOffset = OffsetTooSmall, b.MinOffset
 	case r.Offset < b.MinOffset:
 		b.Status, b.NextOffset = OffsetTooSmall, s.corrected(r.Offset, b.MinOffset)
 	case r.Offset == b.MaxOffset:

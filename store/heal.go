@@ -141,7 +141,7 @@ func (s *Store) heal(q *queue, offset int64) error {
 	if h.wanted[q] != nil {
 		return h.wanted[q]
 	}
-	if slices.ContainsFunc(h.lost[q], func(l span) bool { return offset >= l.from && offset < l.to }) {
+	if h.hasLostLocked(q, offset) {
 		return errLost
 	}
 	if u, ok := q.entry(offset); !ok || s.isCorrect(q, offset, u) {
@@ -182,6 +182,17 @@ func (s *Store) isCorrect(q *queue, offset int64, u cqEntry) (correct bool) {
 
 // removed reports whether retention has deleted the record of u.
 func (s *Store) removed(u cqEntry) bool { return u.phyOffset+int64(u.size) <= s.log.minOffset() }
+
+// hasLost reports whether a rebuild has not found the record at a queue offset.
+func (h *healer) hasLost(q *queue, offset int64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.hasLostLocked(q, offset)
+}
+
+func (h *healer) hasLostLocked(q *queue, offset int64) bool {
+	return slices.ContainsFunc(h.lost[q], func(l span) bool { return offset >= l.from && offset < l.to })
+}
 
 // verifiedEntry returns the entry at offset, after waiting for a rebuild if it is corrupt. The entry is blank if the
 // commit log has lost the record.

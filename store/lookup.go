@@ -150,9 +150,10 @@ func (s *Store) OffsetByTime(topic string, queueID int32, tsMs int64, upper bool
 	if in.tiered && s.log.minOffset() != in.local.LogStart {
 		return s.OffsetByTime(topic, queueID, tsMs, upper)
 	}
-	if at == in.local.First && in.first < at && (tsMs <= s.EarliestStoreTime() || s.EarliestStoreTime() < 0) {
-		var err error
-		if at, err = s.archivedOffsetByTime(in, tsMs, upper); err != nil {
+	if at == in.local.First && in.first < at {
+		if archived, err := s.archivedOffsetByTime(in, tsMs, upper); err == nil {
+			at = archived
+		} else if earliestMs := s.EarliestStoreTime(); tsMs <= earliestMs || earliestMs < 0 { // a later time does not need the archive
 			return 0, err
 		}
 	}

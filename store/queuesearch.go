@@ -20,6 +20,19 @@ func (q *queue) search(from, to int64, after func(u cqEntry) bool) int64 {
 	return from
 }
 
+// gallop is search for a result that is probably near from. It reads fewer pages, which may be cold.
+func (q *queue) gallop(from, to int64, after func(u cqEntry) bool) int64 {
+	for step := int64(1); ; step *= 4 {
+		end := min(from+step, to)
+		switch u, ok := q.entry(end - 1); {
+		case end == to || !ok || !u.isBlank() && after(u):
+			return q.search(from, end, after)
+		case !u.isBlank():
+			from = end
+		}
+	}
+}
+
 // lastFilled returns the last non-blank entry in [from, at] and its offset, which is below from if there is none. ok is
 // false if the entry at that offset is unreadable.
 func (q *queue) lastFilled(from, at int64) (offset int64, u cqEntry, ok bool) {

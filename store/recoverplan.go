@@ -105,6 +105,9 @@ func (r *recovery) loadPlanList(plan *recoveryPlan) (lost string, err error) {
 	case plan.markerValid:
 		var damaged bool
 		plan.list, damaged, err = loadList(s.deps.FS, s.root, r.oldMarker.listID)
+		if plan.list != nil && plan.list.coveredTo < s.log.minOffset() && plan.shutdown != shutdownClean {
+			plan.list = nil // its queue ends lack the records of deleted segments, which no scan finds
+		}
 		if plan.list != nil && s.light != nil { // the list may be from a run without light queues
 			plan.list.queues = slices.DeleteFunc(plan.list.queues, func(q listedQueue) bool { return s.light.owns(q.topic) })
 		}

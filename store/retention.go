@@ -77,6 +77,7 @@ type retentionState struct {
 
 	awaitsArchive  bool // this round has found a segment with messages that are not archived yet
 	freedInArchive bool // this round has deleted archive objects
+	untrimmed      bool // an invalid entry has kept this round from raising a queue's min offset
 }
 
 // checkDisk compares the disk usage of the commit log and consume queue partitions with the configured ratios. Messages
@@ -162,7 +163,7 @@ func (s *Store) dropSegments(ctx context.Context, cfg *Config, excessBytes int64
 		}
 		// The copies of delivered and rolled messages must be durable before their originals are deleted. On a nearly full
 		// disk, the flush itself may need the space.
-		if err := s.flushLog(); err != nil && excessBytes <= 0 {
+		if err := errors.Join(s.flushLog(), s.flushQueuesBefore(seg.base+seg.size)); err != nil && excessBytes <= 0 {
 			return dropped, err
 		}
 		if dropped > 0 && cfg.DeleteCommitLogFilesInterval > 0 && !s.sleep(ctx, ms(cfg.DeleteCommitLogFilesInterval)) {
@@ -243,6 +244,7 @@ func (s *Store) trimToLog(ctx context.Context, cfg *Config) error {
 	if logMin <= s.cleanedBelow {
 		return nil
 	}
+	s.retention.untrimmed = false
 	err := s.queues.each(func(q *queue) error {
 		dropped, err := s.trimQueue(q, logMin)
 		if err == nil && dropped > 0 && cfg.DeleteConsumeQueueFilesInterval > 0 && !s.sleep(ctx, ms(cfg.DeleteConsumeQueueFilesInterval)) {
@@ -260,7 +262,9 @@ func (s *Store) trimToLog(ctx context.Context, cfg *Config) error {
 		return err
 	}
 	s.cleanedBelow = logMin
-	s.trimmedTo.Store(logMin)
+	if !s.retention.untrimmed {
+		s.trimmedTo.Store(logMin)
+	}
 	return nil
 }
 
@@ -269,8 +273,9 @@ func (s *Store) trimToLog(ctx context.Context, cfg *Config) error {
 func (s *Store) trimQueue(q *queue, logMin int64) (dropped int, err error) {
 	dropped, invalid, err := s.trim(q, logMin)
 	if invalid >= 0 && s.awaitHealed(s.heal(q, invalid)) == nil {
-		dropped, _, err = s.trim(q, logMin)
+		dropped, invalid, err = s.trim(q, logMin)
 	}
+	s.retention.untrimmed = s.retention.untrimmed || invalid >= 0
 	return dropped, err
 }
 

@@ -4,6 +4,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand"
 	"os"
@@ -104,6 +105,26 @@ func TestForcedDeletionLogsNoPostponementAndOnlyCertainLosses(t *testing.T) {
 	require.NoError(t, r.Close())
 	require.NotContains(t, logged.String(), "will wait one day")
 	require.Equal(t, 1, strings.Count(logged.String(), "retention deletes delayed or scheduled messages"))
+}
+
+func TestIdleQueueKeepsItsEndAfterRetentionAndACrash(t *testing.T) {
+	for _, boot := range []string{"", "-rebooted"} {
+		disk := vfs.NewMem()
+		r := newRetained(t, disk, retentionConfig("/store"))
+		r.markRunning()
+		mustPut(t, r.Store, newMessage("idle", 0, "in the queue list"))
+		require.NoError(t, errors.Join(r.dispatchAll(), r.flushAll()))
+		mustPut(t, r.Store, newMessage("idle", 0, "only in the commit log"))
+		r.fill(t, 3)
+		dropped, err := r.dropSegments(t.Context(), r.config(), 1<<30, true)
+		require.NoError(t, err)
+		require.Positive(t, dropped)
+
+		restarted := newRetainedAfter(t, disk.Clone(), retentionConfig("/store"), boot)
+		_, end, _ := restarted.QueueRange("idle", 0)
+		require.EqualValues(t, 2, end, "a new message would reuse a consumed offset")
+		require.NoError(t, errors.Join(restarted.Close(), r.Close()))
+	}
 }
 
 func TestExpiredFilesAreDeletedAtDeleteWhen(t *testing.T) {

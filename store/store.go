@@ -138,10 +138,11 @@ type Store struct {
 	commits      recordedCommits
 
 	// flushing is held while the commit log is fsynced or truncated. Lock order: dispatch, flushing, append lock.
-	flushing      sync.Mutex
-	flushHealth   flushHealth
-	cacheLost     bool        // unflushed data of a killed process is lost although the system has not rebooted
-	queuesInvalid atomic.Bool // a consume queue is corrupt, and the recovery marker records that
+	flushing       sync.Mutex
+	flushingQueues sync.Mutex // serializes flushQueues; it precedes all other locks
+	flushHealth    flushHealth
+	cacheLost      bool        // unflushed data of a killed process is lost although the system has not rebooted
+	queuesInvalid  atomic.Bool // a consume queue is corrupt, and the recovery marker records that
 
 	dirty       []*queue     // under the append lock: queues with unwritten entries
 	pendingKeys pendingKeys  // under the append lock: key hashes that wait for the dispatcher
@@ -208,7 +209,7 @@ func open(cfg Config, deps Deps, cacheLost bool) (*Store, error) {
 	s.backUpProgress()
 	s.checkDisk(s.config())
 	s.register(s.deps.Metrics)
-	if s.trimmedTo.Store(s.log.minOffset()); s.deps.Archive != nil {
+	if s.deps.Archive != nil {
 		s.deps.Archive.Open(archiveLog{s}, s.Files())
 	}
 	return s, nil

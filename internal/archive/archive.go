@@ -45,6 +45,8 @@ var ErrGone = errors.New("the messages were deleted")
 // Log is the local store.
 type Log interface {
 	Bounds() Bounds
+	// FirstStoreMs returns the store time of the first record, or -1. It may read from disk.
+	FirstStoreMs() int64
 	// Head returns the first message.PeekBytes at a commit log offset, or nil if the commit log does not have them.
 	Head(phyOffset int64) ([]byte, error)
 	Topics() []string
@@ -62,7 +64,6 @@ type Bounds struct {
 	Start, End int64
 	Closed     int64 // the files before this offset are full, fsynced and confirmed
 	FileBytes  int64
-	FirstMs    int64 // the store time of the first record, or -1
 }
 
 // Extent is a range of a queue's messages within one commit log file.
@@ -87,7 +88,13 @@ type Policy struct {
 	Excluded        bool // no setting can archive the topic
 	ReserveHours    int64
 	UnconsumedHours int64
+	ExpiryMs        int64 // older messages need no object. Existing objects stay, because the expiry can be raised again
 	DeletedAt       int64 // records before this commit log offset belong to a deleted topic of the same name
+}
+
+// outlives reports whether the topic's messages are kept for longer than some hours.
+func (p Policy) outlives(hours int64) bool {
+	return p.ReserveHours > hours && (p.ExpiryMs == 0 || p.ExpiryMs > hoursMs(hours))
 }
 
 func (p Policy) archives() bool { return p.ReserveHours > 0 || p.UnconsumedHours > 0 }

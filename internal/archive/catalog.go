@@ -30,6 +30,7 @@ type object struct {
 	damagedPart int
 
 	// Only Run uses these.
+	uploadedAt    time.Time // zero unless this Broker has uploaded it
 	needed        bool
 	endMs         int64     // when the longest retention of its topics ends
 	unneededSince time.Time // zero while it is needed

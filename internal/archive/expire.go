@@ -25,6 +25,7 @@ const (
 type expiryState struct {
 	at      time.Time
 	overdue bool
+	hidden  map[queueKey]bool // the queues whose restart has been logged
 }
 
 // markNeeded sets needed and endMs of each object. A topic whose setting was removed keeps the retention that its objects were
@@ -42,8 +43,9 @@ func (a *Archive) markNeeded(objects []*object, nowMs int64) {
 		}
 		for _, id := range ids {
 			unconsumedFrom := lowest(id)
+			a.checkRestart(topic, id, p.DeletedAt)
 			a.catalog.withQueue(queueKey{topic, id}, func(q *queueSpans) {
-				for _, s := range q.spans[q.from(max(p.DeletedAt, q.restartedAt)):] {
+				for _, s := range q.spans[q.from(p.DeletedAt):] {
 					o, reserve, unconsumed := s.object, p.ReserveHours, p.UnconsumedHours
 					if o.name.unconsumed {
 						unconsumed = cmp.Or(unconsumed, o.name.hours)
@@ -60,6 +62,29 @@ func (a *Archive) markNeeded(objects []*object, nowMs int64) {
 			})
 		}
 	}
+	for _, o := range objects {
+		o.endMs = cmp.Or(o.endMs, o.name.endMs()) // all its topics were deleted
+	}
+}
+
+// checkRestart logs archived messages that are not served although their topic has no tombstone.
+func (a *Archive) checkRestart(topic string, id int32, deletedAt int64) {
+	key, local, hidden := queueKey{topic, id}, a.log.Queue(topic, id), 0
+	if a.expiry.hidden[key] || !a.deps.IsMaster() { // a new slave may not have the queue yet
+		return
+	}
+	local.LogStart = cmp.Or(local.LogStart, a.log.Bounds().Start)
+	a.catalog.withQueue(key, func(q *queueSpans) { hidden = q.from(local.LogStart) - q.from(deletedAt) })
+	a.catalog.view(local, deletedAt, func(served []span) { hidden -= len(served) })
+	if hidden <= 0 {
+		return
+	}
+	if a.expiry.hidden == nil {
+		a.expiry.hidden = map[queueKey]bool{}
+	}
+	a.expiry.hidden[key] = true
+	a.deps.Log.Error().Str("topic", topic).Int32("queue", id).Int("objects", hidden).
+		Msg("a queue has restarted at a lower offset, so its archived messages are not served; they are kept for their retention time, and rocketd store dump prints them")
 }
 
 func (a *Archive) expire(ctx context.Context) (err error) {
@@ -70,7 +95,7 @@ func (a *Archive) expire(ctx context.Context) (err error) {
 	a.expiry.at = now
 	objects, nowMs := a.catalog.all(0), now.UnixMilli()
 	a.markNeeded(objects, nowMs)
-	overdue := slices.ContainsFunc(objects, func(o *object) bool { return o.endMs > 0 && nowMs-o.endMs > overdueAfter.Milliseconds() })
+	overdue := slices.ContainsFunc(objects, func(o *object) bool { return nowMs-o.endMs > overdueAfter.Milliseconds() })
 	if overdue && !a.expiry.overdue && a.writes() {
 		a.deps.Log.Warn().Msg("archive objects are days past their retention time, which was lowered, or the system clock is wrong; they will be deleted in one day")
 	}
@@ -87,7 +112,7 @@ func (a *Archive) expire(ctx context.Context) (err error) {
 		a.catalog.mu.RLock()
 		missing := o.missing
 		a.catalog.mu.RUnlock()
-		expired := o.endMs > 0 && o.endMs <= nowMs && !overdue || now.Sub(o.unneededSince) >= deletionDelay
+		expired := o.endMs <= nowMs && !overdue || now.Sub(o.unneededSince) >= deletionDelay
 		if expired && a.writes() && err == nil && len(gone) < maxDeletions {
 			err = a.removeObject(ctx, o.name.String())
 			missing = err == nil

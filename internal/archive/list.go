@@ -27,6 +27,8 @@ const (
 	listInterval = time.Minute
 	// fullListInterval is the time between listings of all objects, which take one request for each 1,000.
 	fullListInterval = time.Hour
+	// listingLag is how long a listing may lack a new object, as in Tencent Cloud COS.
+	listingLag = 5 * time.Minute
 	// requestTimeout limits each read and deletion.
 	requestTimeout = 15 * time.Second
 	// parallelIndexReads speeds up the first listing of a new replica.
@@ -62,6 +64,14 @@ const (
 	foreign                // it was written from another store
 )
 
+// logRange is what objects are compared with.
+type logRange struct {
+	Bounds
+	firstMs int64
+}
+
+func (a *Archive) logRange() logRange { return logRange{a.log.Bounds(), a.log.FirstStoreMs()} }
+
 // listed is an object in a listing.
 type listed struct {
 	name   objectName
@@ -87,7 +97,7 @@ func (a *Archive) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("failed to list the objects: %w", err)
 	}
-	bounds := a.log.Bounds()
+	bounds := a.logRange()
 	objects, strayMarkers := parseListing(infos)
 	if err := a.checkKnown(known, objects, bounds); err != nil {
 		return err
@@ -135,7 +145,7 @@ func parseListing(infos []Info) (objects []*listed, strayMarkers []string) {
 }
 
 // checkKnown forgets the objects whose records were truncated from the commit log, and flags those that the listing lacks.
-func (a *Archive) checkKnown(known []*object, objects []*listed, bounds Bounds) error {
+func (a *Archive) checkKnown(known []*object, objects []*listed, bounds logRange) error {
 	sizes := make(map[objectName]int64, len(objects))
 	for _, o := range objects {
 		sizes[o.name] = o.size
@@ -148,6 +158,9 @@ func (a *Archive) checkKnown(known []*object, objects []*listed, bounds Bounds) 
 			} else if found != verified && found != older {
 				truncated = append(truncated, o)
 			}
+		}
+		if _, isListed := sizes[o.name]; !isListed && a.shared() && !o.uploadedAt.IsZero() && a.deps.Clock.Since(o.uploadedAt) < listingLag {
+			continue
 		}
 		a.catalog.update(func() {
 			if missing := sizes[o.name] != o.size; missing != o.missing {
@@ -163,9 +176,9 @@ func (a *Archive) checkKnown(known []*object, objects []*listed, bounds Bounds) 
 	return nil
 }
 
-func (a *Archive) originOf(name objectName, bounds Bounds) (origin, error) {
+func (a *Archive) originOf(name objectName, bounds logRange) (origin, error) {
 	if name.lastPhy < bounds.Start {
-		if o, _ := a.catalog.get(name); o == nil && (a.listing.foreign[name] || bounds.FirstMs > 0 && name.lastMs > bounds.FirstMs+maxClockSkew.Milliseconds()) {
+		if o, _ := a.catalog.get(name); o == nil && (a.listing.foreign[name] || bounds.firstMs > 0 && name.lastMs > bounds.firstMs+maxClockSkew.Milliseconds()) {
 			return foreign, nil
 		}
 		return older, nil
@@ -177,17 +190,17 @@ func (a *Archive) originOf(name objectName, bounds Bounds) (origin, error) {
 	case head != nil && checksum(head) == name.recordCRC:
 		return verified, nil
 	case head == nil && name.lastPhy < a.log.Bounds().Start:
-		return a.originOf(name, a.log.Bounds())
+		return a.originOf(name, a.logRange())
 	case head == nil && !a.deps.IsMaster():
 		return ahead, nil
-	case bounds.FirstMs < 0 || name.lastMs < bounds.FirstMs || a.listing.foreign[name]:
+	case bounds.firstMs < 0 || name.lastMs < bounds.firstMs || a.listing.foreign[name]:
 		return foreign, nil
 	}
 	return diverged, nil
 }
 
 // findOrigins fails if the objects belong to another store.
-func (a *Archive) findOrigins(objects []*listed, bounds Bounds) (err error) {
+func (a *Archive) findOrigins(objects []*listed, bounds logRange) (err error) {
 	var suspects []*listed
 	own := false
 	for _, o := range objects {

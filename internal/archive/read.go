@@ -234,10 +234,11 @@ func (a *Archive) OffsetByTime(q Queue, sinceMs int64) (int64, error) {
 		return 0, err
 	}
 	r := p.value.(*records)
-	if at := sort.Search(len(r.starts), func(i int) bool { return message.RecordStoreTimestamp(r.at(i)) >= sinceMs }); at > 0 {
-		return message.RecordQueueOffset(r.at(at-1)) + 1, nil
+	before = x.blocks[i].first
+	for at := 0; at < len(r.starts) && message.RecordStoreTimestamp(r.at(at)) < sinceMs; at++ { // store times can step back
+		before = message.RecordQueueOffset(r.at(at)) + 1
 	}
-	return x.blocks[i].first, nil
+	return before, nil
 }
 
 // Record returns the record at an offset before the commit log, or nil if the archive has none. The result must not be modified.

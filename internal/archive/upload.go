@@ -51,7 +51,7 @@ func (a *Archive) needs(topics []string, base, end int64, withUnconsumed bool) (
 		var consumed func(int32) int64
 		for _, e := range a.log.Extents(topic, base, end) {
 			rule := class{hours: p.ReserveHours}
-			if ageMs := max(nowMs-e.LastMs, 0); e.PhyOffset < p.DeletedAt {
+			if ageMs := max(nowMs-e.LastMs, 0); e.PhyOffset < p.DeletedAt || p.ExpiryMs > 0 && ageMs > p.ExpiryMs {
 				continue
 			} else if ageMs >= hoursMs(p.ReserveHours) {
 				if !withUnconsumed || ageMs >= hoursMs(p.UnconsumedHours) {
@@ -112,7 +112,7 @@ func (a *Archive) uploadEarly(ctx context.Context) error {
 	if bounds.Closed <= bounds.Start || bounds.Closed == a.cursors.closed && version == a.cursors.version {
 		return nil
 	}
-	topics := slices.DeleteFunc(a.log.Topics(), func(topic string) bool { return a.deps.Policy(topic).ReserveHours <= a.deps.LocalHours() })
+	topics := slices.DeleteFunc(a.log.Topics(), func(topic string) bool { return !a.deps.Policy(topic).outlives(a.deps.LocalHours()) })
 	base := a.startCursors(topics)
 	for base = max(base-base%bounds.FileBytes, bounds.Start); base < bounds.Closed; base += bounds.FileBytes {
 		end := base + bounds.FileBytes
@@ -204,6 +204,9 @@ func (a *Archive) writeObject(ctx context.Context, needs []need, rule class) err
 		return fmt.Errorf("failed to store %s: %w", w.name, err)
 	}
 	a.save(a.accept(w.name, size, w.index.summary(), true)...)
+	if o, _ := a.catalog.get(w.name); o != nil {
+		o.uploadedAt = a.deps.Clock.Now()
+	}
 	a.health.uploadedBytes.Add(size)
 	a.deps.Log.Info().Stringer("object", w.name).Int64("bytes", size).Int64("messages", w.index.filterBytes/filterBytesPerRecord).Msg("stored an archive object")
 	return nil

@@ -184,7 +184,7 @@ func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, offset int64
 func (b *bucket) List(ctx context.Context, after string) (objects []archive.Info, err error) {
 	ctx, progress, stop := b.watch(ctx)
 	defer stop()
-	options := minio.ListObjectsOptions{Prefix: b.prefix, Recursive: true, UseV1: true, MaxKeys: 1000}
+	options := minio.ListObjectsOptions{Prefix: b.prefix, UseV1: true, MaxKeys: 1000} // Recursive would send an empty delimiter, which some servers reject
 	if after != "" {
 		options.StartAfter = b.prefix + after
 	}

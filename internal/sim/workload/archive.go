@@ -6,6 +6,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,6 +87,14 @@ func (c *client) remember() (queues []archivedQueue) {
 	return queues
 }
 
+// startsAt reports whether the store times reach a time at an offset. If a clock has stepped back, that is true of several
+// offsets, and a search of the commit log returns any of them too.
+func (q archivedQueue) startsAt(offset, timeMs int64) bool {
+	i, found := slices.BinarySearchFunc(q.messages, offset, func(m *message.Message, offset int64) int { return cmp.Compare(m.QueueOffset, offset) })
+	reaches := found && q.messages[i].StoreTimestampMs >= timeMs || offset == q.messages[len(q.messages)-1].QueueOffset+1
+	return reaches && (i == 0 || q.messages[i-1].StoreTimestampMs < timeMs)
+}
+
 // reread requests an old message in one of four ways. The response must be an error, or that of a Broker that deletes nothing.
 func (c *client) reread(q archivedQueue) {
 	if len(q.messages) == 0 {
@@ -113,10 +122,9 @@ func (c *client) reread(q archivedQueue) {
 			op.Value = fmt.Sprintf("a view of commit log offset %d got %s", want.PhyOffset, r)
 		}
 	case 2:
-		first := q.messages[slices.IndexFunc(q.messages, func(m *message.Message) bool { return m.StoreTimestampMs >= want.StoreTimestampMs })]
 		r = c.call(addr, protocol.NewRequest(protocol.SearchOffsetByTimestamp, &protocol.SearchOffsetHeader{Topic: q.Topic, QueueID: q.ID, TimestampMs: want.StoreTimestampMs}))
-		if r.ok() && r.number("offset") != first.QueueOffset {
-			op.Value = fmt.Sprintf("a search for the time of offset %d got %d", first.QueueOffset, r.number("offset"))
+		if r.ok() && !q.startsAt(r.number("offset"), want.StoreTimestampMs) {
+			op.Value = fmt.Sprintf("a search for the time of offset %d got %d", want.QueueOffset, r.number("offset"))
 		}
 	default:
 		r = c.call(addr, protocol.NewRequest(protocol.GetMinOffset, &protocol.GetMinOffsetHeader{Topic: q.Topic, QueueID: q.ID}))
