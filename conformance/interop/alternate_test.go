@@ -228,10 +228,12 @@ func (n *node) createManyTopics() {
 	}
 }
 
-// Rolling back to Java works: Java runs on a store directory that rocketd created and shut down cleanly.
+// Rolling back to Java works: Java runs on a store directory that rocketd created and shut down cleanly. It serves
+// the commit log's part of an archived topic, and leaves the archive intact.
 func TestJavaOpensAStoreCreatedByRocketd(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
+	archived, local := archiveOldFiles(t, home)
 	rocketd := start(t, target.InProc, home)
 	rocketd.createMetadata()
 	rocketd.enablePop()
@@ -250,7 +252,16 @@ func TestJavaOpensAStoreCreatedByRocketd(t *testing.T) {
 	java.awaitDelivered("Delayed", "delayed 1")
 	java.write("2")
 	java.requireIndexed("2")
+	require.Equal(t, local, java.records(archivedTopic))
 	java.kill()
+
+	rocketd = start(t, target.InProc, home)
+	rocketd.eventually("the archived messages", func() bool { // reads fail until the archive is listed
+		all, err := rocketd.Read(archivedTopic)
+		return err == nil && len(all) == len(archived)
+	})
+	require.Equal(t, archived, rocketd.records(archivedTopic))
+	rocketd.stop()
 }
 
 // requireUndamaged runs the offline store check on a directory that is not in use.
