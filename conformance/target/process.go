@@ -31,6 +31,14 @@ var booted = regexp.MustCompile(`boot success|rocketmq-proxy startup successfull
 // Spawn starts a server with its output redirected to the file out, and waits for its "boot success" line. The server
 // is killed when the test process exits.
 func Spawn(cmd *exec.Cmd, out string) (*Process, error) {
+	return SpawnUntil(cmd, out, func() bool {
+		text, err := os.ReadFile(out)
+		return err == nil && booted.Match(text)
+	})
+}
+
+// SpawnUntil is Spawn for a server that has started when ready returns true.
+func SpawnUntil(cmd *exec.Cmd, out string, ready func() bool) (*Process, error) {
 	file, err := os.Create(out)
 	if err != nil {
 		return nil, err
@@ -48,7 +56,7 @@ func Spawn(cmd *exec.Cmd, out string) (*Process, error) {
 	}()
 	deadline := time.After(Patience)
 	for {
-		if text, err := os.ReadFile(out); err == nil && booted.Match(text) {
+		if ready() {
 			return p, nil
 		}
 		select {
