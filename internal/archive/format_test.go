@@ -51,8 +51,10 @@ func golden(t testing.TB, pattern string) (name string, data []byte) {
 type laterLog struct{ Log }
 
 func (laterLog) Bounds() Bounds {
-	return Bounds{Start: 1 << 20, End: 1 << 20, FileBytes: 1 << 20, FirstMs: goldenMs + 1000}
+	return Bounds{Start: 1 << 20, End: 1 << 20, FileBytes: 1 << 20}
 }
+
+func (laterLog) FirstStoreMs() int64 { return goldenMs + 1000 }
 
 func (laterLog) Queue(topic string, id int32) Queue {
 	return Queue{Topic: topic, ID: id, First: goldenEnd, LogStart: 1 << 20}
