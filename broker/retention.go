@@ -18,6 +18,7 @@ import (
 
 	"rocketd/internal/archive"
 	"rocketd/internal/attribute"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -223,11 +224,12 @@ func (b *Broker) expiresWithoutDeletion() func() bool {
 	}
 }
 
-// expiredWhileDown returns a function that reports whether a message has expired after the previous Broker's last append.
+// expiredWhileDown returns a function that reports whether a message has expired after the previous Broker's last append and
+// its last report of expired messages.
 func (b *Broker) expiredWhileDown() func(topic string, queueID int32, offset int64) bool {
 	lastMs := sync.OnceValue(func() int64 {
 		if last, _, _ := b.store.LastRecord(); last != nil {
-			return message.RecordStoreTimestamp(last)
+			return max(message.RecordStoreTimestamp(last), b.diagnosis.LastDiscardMs(diagnostics.CauseExpired))
 		}
 		return math.MaxInt64
 	})

@@ -184,6 +184,7 @@ func (s *Store) keepForArchive(ctx context.Context, seg *segment, forced bool, d
 		return false
 	}
 	if s.retention.awaitsArchive = true; forced {
+		_ = s.flushLog() // only fsynced files are archived. The flusher reports the error
 		a.Force(ctx, seg.base, seg.base+seg.size, deadline)
 	}
 	return !forced || ctx.Err() != nil

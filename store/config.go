@@ -131,7 +131,7 @@ type Config struct {
 	// remains stored.
 	SyncFlushTimeout int `conf:"syncFlushTimeout,hot"`
 
-	// Message retention time, in hours.
+	// Retention time of the commit log, in hours. Topics can have their own ([retention.md](retention.md)).
 	FileReservedTime int `conf:"fileReservedTime,hot"`
 	// Hours of the day at which expired messages are deleted, separated by `;`.
 	DeleteWhen string `conf:"deleteWhen,hot"`

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	// firstClean is how long after startup the first deletion may happen.
+	// firstClean is how long after startup the first deletion may happen. A filling disk with an archive does not wait: its
+	// backlog may be many times its size, and each failover opens the store again.
 	firstClean = time.Minute
 	// manualRounds is for how many retention checks a manual DeleteExpired request overrides deleteWhen.
 	manualRounds = 20
@@ -44,7 +45,7 @@ func (s *Store) runRetention(ctx context.Context) error {
 		s.overdue.uptime += ms(interval)
 		cfg := s.config()
 		pressure := s.checkDisk(cfg)
-		if s.nowMs()-s.startMs >= firstClean.Milliseconds() {
+		if s.nowMs()-s.startMs >= firstClean.Milliseconds() || pressure.high && s.deps.Archive.InUse() {
 			if err := s.clean(ctx, cfg, pressure); err != nil {
 				s.deps.Log.Error().Err(err).Msg("failed to delete expired store files; retrying")
 			}

@@ -160,7 +160,6 @@ func TestExpiredMessagesOfAnOfflineGroupAreReportedOnce(t *testing.T) {
 		n := withExpired(t)
 		time.Sleep(11 * time.Second)
 		require.EqualValues(t, 3, n.missed())
-		n.send("Filler", 0, "", "x") // a start takes the last append for the time of the shutdown
 		n.restart()
 		require.EqualValues(t, 3, n.missed(), "after a restart")
 		time.Sleep(30 * time.Second)

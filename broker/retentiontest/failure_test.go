@@ -131,7 +131,6 @@ func TestForcedDeletionLosesNothingWhileTheBucketWorks(t *testing.T) {
 		n := startNode(t, "", inBucket, func(c *broker.Config) { c.ArchiveUnconsumedTime = 40 })
 		n.pass(time.Minute)
 		n.produce(100)
-		n.pass(0) // only flushed files are archived
 		n.fillDisk()
 		require.Positive(t, n.logStart())
 		require.Zero(t, n.report().Archive.Lost)

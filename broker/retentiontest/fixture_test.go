@@ -22,6 +22,7 @@ import (
 	"rocketd/broker"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/archive"
+	_ "rocketd/internal/archive/zstd"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"

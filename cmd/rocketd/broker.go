@@ -19,6 +19,7 @@ import (
 	"rocketd/conf/javakeys"
 	"rocketd/internal/archive"
 	"rocketd/internal/archive/s3"
+	_ "rocketd/internal/archive/zstd"
 	"rocketd/internal/convert"
 	"rocketd/internal/resources"
 	"rocketd/internal/run"

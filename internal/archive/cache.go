@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/jonboulle/clockwork"
-	"github.com/klauspost/compress/zstd"
 
 	"rocketd/internal/run"
 )
@@ -60,7 +59,7 @@ type fetchFunc func(ctx context.Context) (value any, bytes int64, err error)
 type cache struct {
 	limit   int64
 	clock   clockwork.Clock
-	decoder func() *zstd.Decoder
+	decoder func() Decoder
 	ctx     context.Context
 	close   context.CancelFunc
 	slots   chan struct{}
@@ -77,7 +76,7 @@ type cache struct {
 }
 
 func newCache(limit int64, clock clockwork.Clock) *cache {
-	c := &cache{limit: limit, clock: clock, decoder: sync.OnceValue(newDecoder), parts: map[partKey]*part{}, slots: make(chan struct{}, parallelFetches)}
+	c := &cache{limit: limit, clock: clock, decoder: sync.OnceValue(codec.NewDecoder), parts: map[partKey]*part{}, slots: make(chan struct{}, parallelFetches)}
 	c.ctx, c.close = context.WithCancel(context.Background())
 	return c
 }

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
-
 	"rocketd/protocol/message"
 )
 
@@ -232,15 +230,7 @@ func (r *records) at(i int) []byte {
 	return rec[:message.RecordSize(rec)]
 }
 
-// decoders is the number of blocks that are decompressed at the same time.
-const decoders = 4
-
-func newDecoder() *zstd.Decoder {
-	decoder, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(decoders), zstd.WithDecodeAllCapLimit(true)) // the options are valid
-	return decoder
-}
-
-func readBlock(ctx context.Context, objects Objects, decoder *zstd.Decoder, name objectName, b *block) (*records, error) {
+func readBlock(ctx context.Context, objects Objects, decoder Decoder, name objectName, b *block) (*records, error) {
 	stored := make([]byte, b.size)
 	if err := objects.ReadAt(ctx, name.String(), stored, b.at); err != nil {
 		return nil, err
@@ -248,8 +238,13 @@ func readBlock(ctx context.Context, objects Objects, decoder *zstd.Decoder, name
 	if checksum(stored) != b.crc {
 		return nil, fmt.Errorf("%w: the block at byte %d has a wrong checksum", errDamaged, b.at)
 	}
-	const slack = 64 // lets the decoder use its fastest copies
-	data, err := decoder.DecodeAll(stored, make([]byte, 0, b.rawSize+slack))
+	data, err := stored, error(nil)
+	if b.size != b.rawSize {
+		const slack = 64 // lets the decoder use its fastest copies
+		if data, err = decoder.DecodeAll(stored, make([]byte, 0, b.rawSize+slack)); errors.Is(err, errNoCodec) {
+			return nil, err
+		}
+	}
 	r, pos := &records{data: data, starts: make([]int32, 0, min(b.records, b.rawSize/message.MinRecordBytes))}, 0
 	for err == nil && len(data)-pos >= message.MinRecordBytes && message.RecordSize(data[pos:]) >= message.MinRecordBytes {
 		r.starts = append(r.starts, int32(pos))

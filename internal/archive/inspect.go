@@ -53,8 +53,7 @@ func Walk(ctx context.Context, objects Objects, o Stored, visit func(*message.Vi
 	if err != nil {
 		return err
 	}
-	decoder := newDecoder()
-	defer decoder.Close()
+	decoder := codec.NewDecoder()
 	var v message.View
 	for i := range x.blocks {
 		r, err := readBlock(ctx, objects, decoder, name, &x.blocks[i])

@@ -18,6 +18,7 @@ type dueFiles struct {
 	mu        sync.Mutex
 	done, end int64     // the files between these offsets have yet to be archived
 	blocked   time.Time // since when retention has waited for the archive; zero if it does not
+	urgent    bool      // it cannot wait for another round
 }
 
 func (d *dueFiles) raise(end int64) {
@@ -55,6 +56,18 @@ func (d *dueFiles) unblock() {
 	d.blocked = time.Time{}
 }
 
+func (d *dueFiles) setUrgent(urgent bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.urgent = urgent
+}
+
+func (d *dueFiles) isUrgent() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.urgent
+}
+
 func (d *dueFiles) isBlocked() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -89,6 +102,8 @@ func (a *Archive) Unblock() { a.due.unblock() }
 func (a *Archive) Force(ctx context.Context, base, end int64, deadline time.Time) {
 	timeout := a.deps.Clock.NewTimer(max(a.deps.Clock.Until(deadline), 0))
 	defer timeout.Stop()
+	a.due.setUrgent(true)
+	defer a.due.setUrgent(false)
 	const maxIdleRounds = 2 // the first may have begun before Release
 	for idleRounds := 0; ; {
 		worked, uploaded := a.worked.Changed(), a.health.uploadedBytes.Load()

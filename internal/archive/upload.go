@@ -85,10 +85,7 @@ func (a *Archive) upload(ctx context.Context) error {
 
 // uploadDue archives the files that retention is about to delete.
 func (a *Archive) uploadDue(ctx context.Context) error {
-	if !a.writes() && !a.replacesMaster() {
-		return nil
-	}
-	for {
+	for a.writes() || a.replacesMaster() {
 		bounds := a.log.Bounds()
 		base, ok := a.due.next(bounds)
 		if !ok {
@@ -99,11 +96,12 @@ func (a *Archive) uploadDue(ctx context.Context) error {
 		}
 		a.due.finish(base, base+bounds.FileBytes)
 	}
+	return nil
 }
 
-// replacesMaster reports whether this slave has waited long enough for its master's upload.
+// replacesMaster reports whether this slave cannot wait any longer for its master's upload.
 func (a *Archive) replacesMaster() bool {
-	return a.due.blockedFor(a.deps.Clock.Now()) >= slaveGrace && a.deps.CheckCurrent() == nil
+	return (a.due.isUrgent() || a.due.blockedFor(a.deps.Clock.Now()) >= slaveGrace) && a.deps.CheckCurrent() == nil
 }
 
 // uploadEarly archives the full files for the topics that outlive the commit log.

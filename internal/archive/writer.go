@@ -8,8 +8,6 @@ import (
 	"math"
 	"path"
 
-	"github.com/klauspost/compress/zstd"
-
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -19,11 +17,12 @@ const (
 	maxObjectBytes = 256 << 20
 	// maxObjectRecords limits the filters, which are read as a whole, to 4 MiB.
 	maxObjectRecords = 2 << 20
+	sampleBytes      = 32 << 10
 )
 
 type writer struct {
 	file    spooled
-	encoder *zstd.Encoder
+	encoder Encoder
 	name    objectName
 	index   index
 	filters []byte
@@ -38,15 +37,13 @@ func newWriter(fsys vfs.FS, file string, rule class) (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), // the options are valid
-		zstd.WithEncoderCRC(false), zstd.WithWindowSize(blockBytes))
-	return &writer{file: spooled{f, file}, encoder: encoder, name: objectName{class: rule, lastPhy: -1}}, nil
+	return &writer{file: spooled{f, file}, encoder: codec.NewEncoder(), name: objectName{class: rule, lastPhy: -1}}, nil
 }
 
 // add writes the records of a queue's offsets from first to end as one block.
 func (w *writer) add(queue queueKey, first, end int64, records []byte) error {
-	w.buf = w.encoder.EncodeAll(records, w.buf[:0])
-	b := block{queueKey: queue, first: first, end: end, size: int64(len(w.buf)), rawSize: int64(len(records)), crc: checksum(w.buf),
+	stored := w.compress(records)
+	b := block{queueKey: queue, first: first, end: end, size: int64(len(stored)), rawSize: int64(len(records)), crc: checksum(stored),
 		firstMs: math.MaxInt64, firstPhy: message.RecordPhyOffset(records)}
 	var last []byte
 	for rest := records; len(rest) > 0; rest = rest[message.RecordSize(rest):] {
@@ -62,9 +59,24 @@ func (w *writer) add(queue queueKey, first, end int64, records []byte) error {
 	for rest := records; len(rest) > 0; rest = rest[message.RecordSize(rest):] {
 		filter.add(message.RecordPhyOffset(rest))
 	}
-	_, err := w.file.WriteAt(w.buf, w.index.filtersAt)
+	_, err := w.file.WriteAt(stored, w.index.filtersAt)
 	w.index.add(b)
 	return err
+}
+
+// compress returns the bytes to store. A sample shows whether the bodies are already compressed, as clients do above 4 KiB.
+// Storing those blocks as they are saves two thirds of the CPU time of their archiving (BenchmarkArchiveCPU).
+func (w *writer) compress(records []byte) []byte {
+	if len(records) >= 4*sampleBytes {
+		w.buf = w.encoder.EncodeAll(records[len(records)/2:][:sampleBytes], w.buf[:0])
+		if len(w.buf) > sampleBytes*3/4 {
+			return records
+		}
+	}
+	if w.buf = w.encoder.EncodeAll(records, w.buf[:0]); len(w.buf) >= len(records) {
+		return records
+	}
+	return w.buf
 }
 
 func (w *writer) full() bool {

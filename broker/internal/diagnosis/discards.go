@@ -110,3 +110,14 @@ func (r *Recorder) CollectDiscards(s *metrics.Scrape) {
 		}
 	}
 }
+
+// LastDiscardMs returns the Unix time of the last discard with a cause, also from before the start, or 0.
+func (r *Recorder) LastDiscardMs(cause string) (lastMs int64) {
+	now := r.deps.Clock.Now()
+	for _, d := range r.discards.Report(now) {
+		if d.Cause == cause {
+			lastMs = max(lastMs, now.UnixMilli()-d.LastMs)
+		}
+	}
+	return lastMs
+}

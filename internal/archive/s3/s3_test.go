@@ -132,8 +132,8 @@ func TestOnlyPlainRequestsGoToTheEndpoint(t *testing.T) {
 			require.Equal(t, []string{
 				"PUT " + c.base + "a/object",
 				"GET " + c.base + "a/object bytes=3-6",
-				"GET " + c.base + "?delimiter=&encoding-type=url&marker=a%2F1&max-keys=1000&prefix=a%2F",
-				"GET " + c.base + "?delimiter=&encoding-type=url&marker=a%2F2&max-keys=1000&prefix=a%2F",
+				"GET " + c.base + "?delimiter=%2F&encoding-type=url&marker=a%2F1&max-keys=1000&prefix=a%2F",
+				"GET " + c.base + "?delimiter=%2F&encoding-type=url&marker=a%2F2&max-keys=1000&prefix=a%2F",
 				"DELETE " + c.base + "a/object",
 			}, rec.requests)
 			require.Equal(t, []string{c.dialed}, slices.Compact(rec.dialed))

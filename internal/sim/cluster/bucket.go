@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"rocketd/internal/archive"
+	_ "rocketd/internal/archive/zstd"
 	"rocketd/internal/sim/check"
 	"rocketd/internal/sim/plan"
 	"rocketd/vfs"
