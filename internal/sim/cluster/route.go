@@ -19,6 +19,7 @@ func (c *cluster) addRemote(add func(n int, prefix string, port uint16, serve fu
 	remote.plan.Mode, remote.plan.Keys = history.Single, map[string]string{}
 	maps.Copy(remote.plan.Keys, c.plan.Keys)
 	maps.Copy(remote.plan.Keys, map[string]string{"flushDiskType": "SYNC_FLUSH", "inSyncReplicas": "1", "minInSyncReplicas": "1"})
+	delete(remote.plan.Keys, "archiveUrl") // it has no bucket, and archives in its store
 	first := len(c.hosts)
 	remote.nameServers = add(1, "remote-ns", nameServerPort, remote.serveNameServer)
 	add(1, workload.RemoteBroker, brokerPort, func(p *process) error {
