@@ -25,7 +25,7 @@ func TestEveryKindOfFaultHasAnInjector(t *testing.T) {
 
 func TestServersStillLogTheEvents(t *testing.T) {
 	var sources []byte
-	for _, dir := range []string{"broker", "store", "internal/controller", "internal/raftnode"} {
+	for _, dir := range []string{"broker", "store", "internal/controller", "internal/archive", "internal/raftnode"} {
 		require.NoError(t, filepath.WalkDir("../../../"+dir, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err
