@@ -169,7 +169,7 @@ func (c *Config) Validate() error {
 	_, updaters := c.namesrvAddrUpdaters()
 	_, _, addrs := registrar.ParseBrokerAddr(c.BrokerAddr, c.ListenPort)
 	if err := errors.Join(updaters, addrs, c.validateSupported(), c.validateControllerMode(), c.validateDLedger(),
-		c.validateTimer(), c.validateLimits(), c.validateDedup(), c.validateArchive()); err != nil {
+		c.validateTimer(), c.validateLimits(), c.validateDedup(), c.validateArchive(), c.validateArchiveDir()); err != nil {
 		return err
 	}
 	_, err := filter.NewBloom(c.MaxErrorRateOfBloomFilter, c.ExpectConsumerNumUseFilter)

@@ -77,6 +77,23 @@ func (c *ArchiveSettings) validateArchive() error {
 	return err
 }
 
+// validateArchiveDir keeps the archive out of the directories in which the store expects only its own files.
+func (c *Config) validateArchiveDir() error {
+	if !filepath.IsAbs(c.ArchiveURL) {
+		return nil
+	}
+	dirs := c.LogPaths()
+	for _, name := range []string{"consumequeue", "consumequeue_ext", "index", "timerlog", "config"} {
+		dirs = append(dirs, filepath.Join(c.StorePathRootDir, name))
+	}
+	for _, dir := range dirs {
+		if relative, err := filepath.Rel(dir, c.ArchiveURL); err == nil && filepath.IsLocal(relative) {
+			return fmt.Errorf("archiveUrl=%s: must not be in %s, which belongs to the store", c.ArchiveURL, dir)
+		}
+	}
+	return nil
+}
+
 // ArchivePlace returns where this replica group's objects are: in a directory, or in a bucket if its name is not empty.
 func (c *Config) ArchivePlace() (dir string, bucket archive.Bucket) {
 	if c.ArchiveURL == "" { // without the names, so that a renamed Broker keeps its archive

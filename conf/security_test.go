@@ -53,6 +53,21 @@ func TestSecurityTypoStopsTheStart(t *testing.T) {
 	}
 }
 
+func TestArchiveTypoStopsTheStart(t *testing.T) {
+	type config struct {
+		URL   string `conf:"archiveUrl"`
+		Hours int64  `conf:"archiveUnconsumedTime"`
+	}
+	for text, want := range map[string]string{
+		"archiveURL=s3://bucket":    "did you mean archiveUrl? The server does not start with a misspelled archive setting",
+		"archiveUnconsumeTime=720":  "did you mean archiveUnconsumedTime?",
+		"archiveUnconsumedTime=30d": "archiveUnconsumedTime=30d: not a whole number",
+	} {
+		_, err := Load(mustWrite(t, text), &config{})
+		require.ErrorContains(t, err, want, text)
+	}
+}
+
 func TestHarmlessSecurityTypoOnlyWarns(t *testing.T) {
 	for _, text := range []string{
 		"aclEnable=no", "enableAcl=false", "aclEnable=true\nenableAcl=true", "enableAcl=true\nauthenticationEnabled=true",

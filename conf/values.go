@@ -20,7 +20,7 @@ import (
 
 // critical matches the keys whose default could lose messages or give the Broker a wrong identity, so an invalid value
 // fails the start. Other keys keep their default, as in Java, with a warning.
-var critical = regexp.MustCompile(`^(brokerId|brokerRole|listenPort|fileReservedTime|messageDelayLevel)$|^(flush|disk|delete|mappedFileSize)`)
+var critical = regexp.MustCompile(`^(brokerId|brokerRole|listenPort|fileReservedTime|messageDelayLevel)$|^(flush|disk|delete|mappedFileSize|archive)`)
 
 // verbatim matches the keys whose values are not corrected: Apache RocketMQ created directories and clusters with
 // exactly those names, and they stay in use after a migration to rocketd.

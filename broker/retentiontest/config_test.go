@@ -27,6 +27,7 @@ func TestInvalidKeysAreNamed(t *testing.T) {
 		{"archiveBytesPerSecond", broker.ArchiveSettings{ArchiveBytesPerSecond: -1}},
 		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "relative/dir"}},
 		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "https://server.example/bucket"}},
+		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "/store/commitlog"}},
 		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "s3://"}},
 		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "s3://user:hidden@bucket/prefix"}},
 		{"archiveUrl", broker.ArchiveSettings{ArchiveURL: "s3://bucket/prefix"}}, // needs Deps.OpenBucket

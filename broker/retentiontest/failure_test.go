@@ -15,6 +15,7 @@ import (
 
 	"rocketd/broker"
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 	"rocketd/vfs"
 )
 
@@ -54,6 +55,7 @@ func TestBrokerWorksWhileTheBucketIsAway(t *testing.T) {
 					require.Equal(t, n.bodies[30:], bodiesOf(n.drain(30, "")))
 					require.Equal(t, logStart, n.logStart(), "expired files are kept")
 					require.Positive(t, n.report().Archive.BlockedMs)
+					require.NotEmpty(t, n.report().Archive.Error)
 
 					if n.bucket.state.Store(up); state == hanging {
 						n.restart() // this bucket has no timeout of its own
@@ -66,6 +68,19 @@ func TestBrokerWorksWhileTheBucketIsAway(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The Go client takes any response within 3 s for a success, and would drop the message.
+func TestFailedSendBackOfTheGoClientOutlastsItsTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.bucket.state.Store(down)
+		req, began := remotingtest.Request(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G originTopic=T delayLevel=1 offset=", n.phyOffsets[7]), ""), time.Now()
+		req.Language = protocol.LangGo
+		n.conn.WriteFrame(req)
+		require.Equal(t, protocol.ServiceNotAvailable, n.conn.ReadFrame().Code)
+		require.Greater(t, time.Since(began), 3*time.Second)
+	})
 }
 
 func TestConsumersWaitForAMissingOrDamagedObject(t *testing.T) {

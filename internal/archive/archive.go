@@ -246,6 +246,7 @@ type health struct {
 	retryAt         time.Time
 
 	uploadedBytes, reads, readErrors, lostMessages atomic.Int64
+	listingSince                                   atomic.Pointer[time.Time] // nil unless a listing is running
 	lastReadError                                  atomic.Pointer[readError]
 }
 

@@ -125,7 +125,7 @@ func (a *Archive) expire(ctx context.Context) (err error) {
 		return err
 	}
 	a.forget(gone)
-	a.deps.Log.Info().Int("objects", len(gone)).Msg("archive objects have expired")
+	a.deps.Log.Info().Int("objects", len(gone)).Msg("removed archive objects whose messages have expired, were consumed, or belong to deleted topics")
 	a.logSaveError(a.file.compact(len(objects)-len(gone), func(e entry) bool {
 		o, _ := a.catalog.get(e.name)
 		return o != nil && e.kind != entryRemoved

@@ -93,7 +93,9 @@ func (a *Archive) list(ctx context.Context) error {
 	}
 	a.catalog.mu.RUnlock()
 	known := a.catalog.all(from)
+	a.health.listingSince.Store(&now)
 	infos, err := a.objects.List(ctx, fmt.Sprintf("%020d", from))
+	a.health.listingSince.Store(nil)
 	if err != nil {
 		return fmt.Errorf("failed to list the objects: %w", err)
 	}

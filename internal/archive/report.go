@@ -30,6 +30,8 @@ func (a *Archive) Report() *diagnostics.Archive {
 	}
 	if since, err := a.health.failure(); err != nil {
 		r.Error, r.FailingMs = err.Error(), now.Sub(since).Milliseconds()
+	} else if since := a.health.listingSince.Load(); since != nil && now.Sub(*since) > requestTimeout {
+		r.Error, r.FailingMs = "the listing of the objects does not finish", now.Sub(*since).Milliseconds()
 	}
 	if last := a.health.lastReadError.Load(); last != nil && now.Sub(last.at) < readErrorTTL {
 		r.ReadError = last.err.Error()

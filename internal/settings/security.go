@@ -20,6 +20,9 @@ var securityKeys = []string{
 	"innerLinkMode", "httpsOnly", "metricsCredentials", "consoleUsersFile", "bindAddress", "brokerConfigPath",
 }
 
+// archiveKeys are checked for typos like securityKeys, because a Broker without them deletes messages.
+var archiveKeys = []string{"archiveUrl", "archiveReservedTime", "archiveUnconsumedTime"}
+
 // IsSecuritySwitch reports whether key is a boolean of cfg that enables a security feature.
 func IsSecuritySwitch(cfg any, key string) bool {
 	return Type(cfg, key) == "bool" && key != "tls.test.mode.enable" && slices.Contains(securityKeys, key)
@@ -59,7 +62,7 @@ func similarSecurityKey(cfg any, key string) string {
 		written = "authentication"
 	}
 	best, least := "", typos+1
-	for _, candidate := range securityKeys {
+	for _, candidate := range slices.Concat(securityKeys, archiveKeys) {
 		d := distance(written, stem(candidate), least)
 		if len(stem(candidate)) < shortKey && d > 0 {
 			d = 2 * distance(letters(key), letters(candidate), least) // allow only one typo in a short key
@@ -83,7 +86,11 @@ func stem(key string) string { return enableWord.ReplaceAllString(letters(key), 
 
 // SecurityTypo returns the startup error for key, which is a misspelling of the security key meant.
 func SecurityTypo(key, meant string) error {
-	return fmt.Errorf("unknown key %s, did you mean %s? The server does not start with a misspelled security setting", key, meant)
+	kind := "security"
+	if slices.ContainsFunc(archiveKeys, func(name string) bool { return strings.HasSuffix(letters(meant), letters(name)) }) { // meant may be a variable's name
+		kind = "archive"
+	}
+	return fmt.Errorf("unknown key %s, did you mean %s? The server does not start with a misspelled %s setting", key, meant, kind)
 }
 
 var securityAssignment = regexp.MustCompile(`(` + strings.ReplaceAll(strings.Join(securityKeys, "|"), ".", `\.`) +
