@@ -127,13 +127,19 @@ func (l *lightQueues) flushLocked() error {
 func (l *lightQueues) flushAll() error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
+	untrimmed := slices.DeleteFunc(l.all(), func(q *lightQueue) bool { return !q.hasDir || q.trimmed })
 	if err := l.snapshot(false); err != nil { // the spill can take longer than the supervisor waits
 		return err
 	}
 	if reopens := l.s.deps.Reopens; reopens != nil && reopens() {
-		return nil
+		// After a clean shutdown, loadSnapshot assumes that a queue without entries in memory is trimmed.
+		untrimmed = slices.DeleteFunc(untrimmed, func(q *lightQueue) bool { return q.written != q.end.Load() })
+		if err := parallelFor(len(untrimmed), func(i int) error { return l.trim(untrimmed[i]) }); err != nil {
+			return err
+		}
+		return l.syncFiles(untrimmed)
 	}
-	if l.inFiles.Load().offset == l.coveredTo && !slices.ContainsFunc(l.all(), func(q *lightQueue) bool { return q.hasDir && !q.trimmed }) {
+	if l.inFiles.Load().offset == l.coveredTo && len(untrimmed) == 0 {
 		return nil
 	}
 	l.measureSpace()

@@ -234,3 +234,28 @@ func TestLightQueueEntriesAreWrittenAgainAfterAFailedFsync(t *testing.T) {
 		require.Zero(t, damaged)
 	}
 }
+
+func TestARoleChangeRemovesTruncatedEntriesThatAPowerLossHasRestored(t *testing.T) {
+	disk, cfg := vfs.NewMem(), lightConfig("/store")
+	s := newStore(t, disk, cfg)
+	mustPut(t, s, lightMessage("T", "%LMQ%a", "kept"))
+	truncated := mustPut(t, s, lightMessage("T", "%LMQ%a", "truncated"))
+	require.NoError(t, s.Close())
+	s = newStore(t, disk, cfg)
+	defer s.release()
+	require.NoError(t, s.TruncateTo(truncated.PhyOffset))
+	for seed := range int64(10) {
+		crashed := disk.CrashClone(rand.New(rand.NewSource(seed)))
+		slave := newStoreAfter(t, crashed, cfg, "reboot")
+		slave.deps.Reopens = func() bool { return true }
+		require.NoError(t, slave.Close())
+		crashed = crashed.CrashClone(rand.New(rand.NewSource(seed)))
+		master := newStoreAfter(t, crashed, cfg, "second reboot")
+		require.Equal(t, []string{"kept"}, readLight(t, master, "%LMQ%a"))
+		mustPut(t, master, newMessage("T", 0, "at the offset of the truncated message"))
+		require.NoError(t, master.Close())
+		damaged, err := Check(crashed, cfg, func(f Finding) { t.Log(f) })
+		require.NoError(t, err)
+		require.Zero(t, damaged, "seed %d", seed)
+	}
+}
