@@ -85,6 +85,9 @@ func (a *Archive) Retained(topic string, id int32) int64 { return a.First(a.log.
 
 // Known reports whether First returns the real offsets.
 func (a *Archive) Known() bool {
+	if !a.InUse() {
+		return true
+	}
 	_, complete, _ := a.catalog.has(Queue{LogStart: a.log.Bounds().Start})
 	return complete
 }
