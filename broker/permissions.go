@@ -158,7 +158,7 @@ func (b *Broker) storedMessage(field string, oneOf protocol.Actions, parseOffset
 			err = store.ErrNotFound
 		}
 		if errors.Is(err, store.ErrNotFound) && phyOffset < b.store.Marks().Min {
-			m, err = b.requestedMessage(c, phyOffset) // from the archive, which has no forged records
+			m, err = b.verifiedMessage(phyOffset) // from the archive, which has no forged records
 		}
 		if errors.Is(err, store.ErrNotFound) {
 			return nil, protocol.Errorf(protocol.SystemError, noRecord+"%d", phyOffset)

@@ -95,7 +95,8 @@ func newLanes(cfg *Config) lanes {
 // requests builds the table of request handlers. Each request needs the same ACL permissions as in Java
 // (conformance/rights), so the same policies work for both. A comment marks each row that differs.
 func (b *Broker) requests() *remoting.Mux {
-	options := append(unsupportedRequests(), remoting.WithInterceptor(b.deps.Intercept), b.auth.Guard.Audit.Changes(), remoting.WithRejections(b.deps.rejections))
+	options := append(unsupportedRequests(), remoting.WithInterceptor(b.deps.Intercept), b.auth.Guard.Audit.Changes(), remoting.WithRejections(b.deps.rejections),
+		b.withholdSendBackErrors())
 	if guard := b.Guard(); guard != nil {
 		options = append(options, remoting.WithCheck(guard.Audit.Watch(guard.Check)))
 	}

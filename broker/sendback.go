@@ -6,7 +6,7 @@
 // Outcomes: Success; SubscriptionGroupNotExist, NoPermission; SystemError if there is no message at the offset or it
 // cannot be stored.
 // Deviations: with SYNC_FLUSH the response waits for the fsync, because the consumer commits the original's offset as
-// soon as it has the response. LEDGER.md, sendback-lost.
+// soon as it has the response. LEDGER.md, sendback-lost, sendback-go.
 
 package broker
 
@@ -15,9 +15,14 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
 
 	"rocketd/broker/pop"
 	"rocketd/broker/stats"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -30,6 +35,8 @@ const (
 	// firstRetryLevel is the delay level of the first retry; each further retry is one level higher.
 	firstRetryLevel = 3
 	dlqQueues       = 1
+
+	noSentBackRecord = "look message by offset failed, "
 )
 
 func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.SendBackHeader) (*protocol.Empty, error) {
@@ -52,9 +59,9 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 	if err != nil {
 		return nil, err
 	}
-	m, err := b.requestedMessage(c, h.PhyOffset)
+	m, err := b.verifiedMessage(h.PhyOffset)
 	if errors.Is(err, store.ErrNotFound) || err == nil && b.positions.MayBeReused(h.PhyOffset) && isOtherMessage(m, h.OriginMsgID) {
-		return nil, protocol.Errorf(protocol.SystemError, "look message by offset failed, %d", h.PhyOffset)
+		return nil, protocol.Errorf(protocol.SystemError, noSentBackRecord+"%d", h.PhyOffset)
 	}
 	if err != nil {
 		return nil, b.readError(err)
@@ -78,6 +85,31 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 		return nil, remoting.Parked
 	}
 	return nil, nil
+}
+
+// withholdSendBackErrors applies clientrelay.WithholdSendBackError, also to the rejections by access control and by the
+// limits. A slave that has relayed the request needs the response, and withholds it itself.
+func (b *Broker) withholdSendBackErrors() remoting.MuxOption {
+	warnings := b.log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute})
+	return remoting.WithFailureHook(func(c *remoting.Call, resp *protocol.Command, _ bool) {
+		if c.Request().Code != protocol.ConsumerSendMsgBack || b.isDeletedByRetention(resp) {
+			return
+		}
+		if _, relayed := c.Request().Field(clientrelay.RelayedForField); !relayed {
+			clientrelay.WithholdSendBackError(c, resp, &warnings)
+		}
+	})
+}
+
+// isDeletedByRetention reports whether a send back has failed for that reason. No repetition can succeed, so without a
+// response a message that always fails would block its queue.
+func (b *Broker) isDeletedByRetention(resp *protocol.Command) bool {
+	text, missing := strings.CutPrefix(resp.Remark, noSentBackRecord)
+	if !missing {
+		text, missing = strings.CutPrefix(resp.Remark, noRecord) // from access control
+	}
+	phyOffset, err := strconv.ParseInt(text, 10, 64)
+	return missing && err == nil && phyOffset < b.store.Marks().Min
 }
 
 // isOtherMessage reports whether a client's message ID, which may be empty, is not that of m.

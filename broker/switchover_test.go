@@ -405,6 +405,23 @@ func TestARestartedMasterServesPullsBeforeTheFirstHeartbeat(t *testing.T) {
 	})
 }
 
+func TestASlaveWithholdsTheMastersSendBackErrorFromTheGoClient(t *testing.T) {
+	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, elect func(int64)) {
+		g.master("<one>")
+		elect(2)
+		for _, m := range g.members {
+			c := g.staleClient(m, nil)
+			req := remotingtest.Request(protocol.ConsumerSendMsgBack, "group=G delayLevel=0 offset=99999", "")
+			req.Language = protocol.LangGo
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			_, err := c.conn.Call(ctx, req)
+			cancel()
+			require.ErrorIs(t, err, context.DeadlineExceeded, m.host)
+			require.Equal(t, protocol.SystemError, c.call(protocol.ConsumerSendMsgBack, "group=G delayLevel=0 offset=99999", "").Code, "the connection stays open")
+		}
+	})
+}
+
 func TestHeldCommitsAndLocksKeepTheirOrder(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testkit"
@@ -35,4 +36,23 @@ func TestDeadLettersCanBeReceived(t *testing.T) {
 	require.Len(t, got, 1)
 	require.Equal(t, "a book", string(got[0].GetBody()))
 	require.Empty(t, srv.Messages("%DLQ%repair"))
+}
+
+// The Broker withholds this error from the Go remoting client only.
+func TestGoClientLearnsThatItsDeadLetterWasRejected(t *testing.T) {
+	t.Parallel()
+	srv := rmqtest.Start(t, rmqtest.StoppedClock())
+	srv.CreateTopic("orders", 1)
+	r := dial(t, grpctest.Serve(t, srv), "fails")
+	r.language = "GOLANG"
+	r.send("orders", "a book")
+	got := r.take("orders", "billing")
+	require.Len(t, got, 1)
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ConsumerSendMsgBack), Refuse: int(protocol.NoPermission)})
+	resp, err := r.ForwardMessageToDeadLetterQueue(r.ctx(), &v2.ForwardMessageToDeadLetterQueueRequest{
+		Topic: resource("orders"), Group: resource("billing"), ReceiptHandle: got[0].GetSystemProperties().GetReceiptHandle(),
+	})
+	require.NoError(t, err)
+	require.Equal(t, v2.Code_FORBIDDEN, resp.GetStatus().GetCode(), resp.GetStatus().GetMessage())
+	require.Equal(t, 1, srv.InFlight("billing"))
 }

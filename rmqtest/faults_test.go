@@ -3,14 +3,18 @@
 package rmqtest_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testkit"
+	"rocketd/protocol"
 	"rocketd/rmqtest"
 )
 
@@ -59,4 +63,22 @@ func TestTransactionAfterConnectionReset(t *testing.T) {
 	require.NoError(t, err)
 	srv.WaitFor("the commit", func() bool { return len(srv.Messages("orders")) == 1 })
 	require.Len(t, srv.Messages("RMQ_SYS_TRANS_HALF_TOPIC"), 1)
+}
+
+// The Go client takes any response to a send back for a success. It consumes a message again 8 s after one without a response.
+func TestGoConsumerKeepsAMessageWhoseRetryIsRejected(t *testing.T) {
+	t.Parallel()
+	srv := rmqtest.Start(t, rmqtest.StoppedClock())
+	srv.CreateTopic("orders", 1)
+	_, err := newProducer(t, srv).SendSync(t.Context(), primitive.NewMessage("orders", []byte("a book")))
+	require.NoError(t, err)
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ConsumerSendMsgBack), Refuse: int(protocol.ServiceNotAvailable)})
+	var deliveries atomic.Int32
+	consume(t, srv, "orders", func(*primitive.MessageExt) consumer.ConsumeResult {
+		if deliveries.Add(1) == 1 {
+			return consumer.ConsumeRetryLater
+		}
+		return consumer.ConsumeSuccess
+	})
+	testkit.EventuallyWithin(t, time.Minute, func() bool { return deliveries.Load() == 2 }, "the second delivery")
 }

@@ -70,16 +70,34 @@ func TestBrokerWorksWhileTheBucketIsAway(t *testing.T) {
 	}
 }
 
-// The Go client takes any response within 3 s for a success, and would drop the message.
-func TestFailedSendBackOfTheGoClientOutlastsItsTimeout(t *testing.T) {
+// The Go client takes any response for a success, and would drop the message.
+func TestGoClientGetsNoResponseToASendBackWhileTheBucketIsAway(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)
 		n.bucket.state.Store(down)
-		req, began := remotingtest.Request(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G originTopic=T delayLevel=1 offset=", n.phyOffsets[7]), ""), time.Now()
+		req := remotingtest.Request(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G originTopic=T delayLevel=1 offset=", n.phyOffsets[7]), "")
 		req.Language = protocol.LangGo
 		n.conn.WriteFrame(req)
-		require.Equal(t, protocol.ServiceNotAvailable, n.conn.ReadFrame().Code)
-		require.Greater(t, time.Since(began), 3*time.Second)
+		n.pass(time.Minute)
+		n.bucket.state.Store(up)
+		n.pass(time.Minute)
+		req.Opaque++
+		n.conn.WriteFrame(req)
+		resp := n.conn.ReadFrame()
+		require.Equal(t, req.Opaque, resp.Opaque)
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+	})
+}
+
+func TestGoClientGetsAResponseToTheSendBackOfADeletedMessage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := startNode(t, "")
+		n.produce(30)
+		n.expireLog()
+		req := remotingtest.Request(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G originTopic=T delayLevel=1 offset=", n.phyOffsets[7]), "")
+		req.Language = protocol.LangGo
+		n.conn.WriteFrame(req)
+		require.Equal(t, protocol.SystemError, n.conn.ReadFrame().Code)
 	})
 }
 

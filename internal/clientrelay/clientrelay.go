@@ -51,6 +51,28 @@ func CopyResponse(call *remoting.Call, resp *protocol.Command) {
 	call.SetBody(resp.Body)
 }
 
+// SendBackLanguage returns the language with which a Proxy requests CONSUMER_SEND_MSG_BACK for a client, so that the Broker
+// does not withhold an error from the Proxy.
+func SendBackLanguage(client protocol.Language) protocol.Language {
+	if client == protocol.LangGo {
+		return protocol.LangOther
+	}
+	return client
+}
+
+// WithholdSendBackError drops the error response to a Go client's CONSUMER_SEND_MSG_BACK. That client takes any response for a
+// success and commits the message's offset; after a timeout it tries again. It is called from a failure hook.
+func WithholdSendBackError(c *remoting.Call, resp *protocol.Command, warnings *zerolog.Logger) {
+	req := c.Request()
+	if req.Language != protocol.LangGo {
+		return
+	}
+	group, _ := req.Field("group")
+	warnings.Warn().Str("error", resp.Remark).Int32("code", resp.Code).Str("peer", c.RemoteAddr()).Str("group", group).
+		Msg("cannot store a retry message; the Go client gets no response and retries it locally")
+	req.Flag |= protocol.FlagOneway
+}
+
 // Callbacks returns the handlers that forward a Broker's requests to the client.
 func Callbacks(client remoting.Peer, clock clockwork.Clock, log zerolog.Logger) *remoting.Mux {
 	mux, noEstimate := remoting.NewMux(log), remoting.WithMemoryEstimate(nil)

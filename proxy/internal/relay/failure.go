@@ -11,6 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
@@ -41,7 +42,7 @@ func (s *Server) adaptFailure(c *remoting.Call, resp *protocol.Command, _ bool) 
 		s.warnings.Warn().Str("error", resp.Remark).Int32("code", resp.Code).Str("peer", c.RemoteAddr()).Msg(text)
 	}
 	_, fromBroker := c.Note.(brokerResponse)
-	switch isGo := req.Language == protocol.LangGo; {
+	switch {
 	case req.Code == protocol.QueryConsumerOffset && resp.Code != protocol.QueryNotFound && misreadsOffsetErrors(req):
 		warn("cannot query a consumer offset; the client does not consume the queue until a later query succeeds")
 		// Java fails to read a response without an offset, and retries. Withholding the response would be worse: on a
@@ -50,10 +51,9 @@ func (s *Server) adaptFailure(c *remoting.Call, resp *protocol.Command, _ bool) 
 		if req.Language == protocol.LangCPP {
 			resp.SetField("offset", cppQueryFailed)
 		}
-	case req.Code == protocol.ConsumerSendMsgBack && isGo: // would take any response for a success, and skip the message
-		warn("cannot store a retry message; the Go client gets no response and retries it locally")
-		req.Flag |= protocol.FlagOneway
-	case req.Code == protocol.GetConsumerListByGroup && isGo && !fromBroker: // would take it for an empty group
+	case req.Code == protocol.ConsumerSendMsgBack:
+		clientrelay.WithholdSendBackError(c, resp, &s.warnings)
+	case req.Code == protocol.GetConsumerListByGroup && req.Language == protocol.LangGo && !fromBroker: // would take it for an empty group
 		warn("cannot list the members of a consumer group; the Go client gets no response and keeps its queues")
 		req.Flag |= protocol.FlagOneway
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -86,6 +87,7 @@ func sendBack(ctx context.Context, r *request, h *protocol.SendBackHeader) (*pro
 	if err != nil {
 		return nil, err
 	}
+	r.cmd.Language = clientrelay.SendBackLanguage(r.cmd.Language)
 	return r.call(ctx, broker, brokerTimeout)
 }
 
