@@ -105,6 +105,16 @@ func (c *checker) checkLocks() {
 func (c *checker) mayLoseRenewals(acquired, next *history.Op) bool {
 	return !c.byKind[history.Lock].has(func(op *history.Op) bool {
 		return succeeded(op) && op.Subject == acquired.Subject && op.Client == acquired.Client && op.Start < next.End &&
-			op.Start+lockExpiry-c.ClockSkew > next.End && c.repeats(progress, op.Start, op.End, next) == 0
+			op.Start+lockExpiry-c.ClockSkew > next.End && c.repeats(progress, op.Start, op.End, next) == 0 && !c.reloadedAfterIdleDays(op, next)
+	})
+}
+
+// reloadedAfterIdleDays reports whether idle days, and then a failure, lie between a renewal and next. The jump of the wall
+// clocks leaves a running Broker's locks alone, but to the Broker that loads them the renewal is days old.
+func (c *checker) reloadedAfterIdleDays(renewal, next *history.Op) bool {
+	return slices.ContainsFunc(c.Faults, func(idle history.Fault) bool {
+		return idle.Effect == history.Idle && renewal.Start <= idle.Start && slices.ContainsFunc(c.failures, func(f failure) bool {
+			return f.allowance[progress] > 0 && f.Broker == next.Queue.Broker && idle.Start <= f.Start && f.Start <= next.End
+		})
 	})
 }
