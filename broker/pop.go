@@ -82,7 +82,7 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 		Clock: b.clock, Log: b.deps.Log.With().Str("part", "pop").Logger(), Random: b.rand.Int32N,
 
 		Retained: b.archive.Retained, Archived: b.archivedMessage,
-		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroup, Reject: b.rejectPop,
+		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroup, Reject: b.rejectPop, HandingOver: b.handingOver,
 		AckLite: func(h *protocol.AckHeader) error { return b.lite.Ack(h) },
 		ChangeLite: func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, error) {
 			return b.lite.ChangeInvisibleTime(h)

@@ -105,7 +105,7 @@ func throttlePop[R any](b *Broker, c *remoting.Call, topic, group string, pollMs
 	}
 	*pollMs = max(*pollMs, wait.Milliseconds()) - wait.Milliseconds()
 	return nil, b.limits.ServeAfter(c, wait, func() (any, error) {
-		if reason == "" {
+		if reason == "" && !b.handingOver() {
 			return serve()
 		}
 		c.SetStatus(protocol.PollingTimeout, reason)

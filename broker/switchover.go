@@ -49,6 +49,8 @@ func (b *Broker) pauseClients(ctx context.Context) (resume func()) {
 	return b.gate.Resume
 }
 
+func (b *Broker) handingOver() bool { return b.gate.HandingOver() }
+
 // closeClient closes the connections to other servers. A NameServer drops the registration of a closed connection, so during a
 // change of the role they stay open until the next Brokers have registered.
 func (b *Broker) closeClient() {

@@ -422,6 +422,36 @@ func TestASlaveWithholdsTheMastersSendBackErrorFromTheGoClient(t *testing.T) {
 	})
 }
 
+// The next master would not know who holds the message whose invisible time ends during the handover.
+func TestAWaitingPopGetsNoMessageDuringAHandover(t *testing.T) {
+	inElectedModes(t, enableLite, func(t *testing.T, g *memberGroup, _ func(int64)) {
+		m := g.master("<one>")
+		c := g.staleClient(m, nil)
+		api := liteAPI{t, func(req *protocol.Command) *protocol.Command {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			resp, err := c.conn.Call(ctx, req)
+			require.NoError(t, err)
+			return resp
+		}}
+		api.setUp()
+		lite := api.consumer("S", "c")
+		lite.change(protocol.LiteCompleteAdd, "a")
+		api.send("a", "<two>")
+		for name, req := range map[string]*protocol.Command{
+			"ordered": remotingtest.Request(protocol.PopMessage, "consumerGroup=G topic=T queueId=0 maxMsgNums=32 invisibleTime=5000 pollTime=20000 initMode=0 bornTime=0 order=true", ""),
+			"lite":    lite.popRequest("invisibleTime=5000 pollTime=20000"),
+		} {
+			require.Equal(t, protocol.Success, api.call(req).Code, name)
+			paused := make(chan func(), 1)
+			time.AfterFunc(4*time.Second, func() { paused <- m.current.Load().pauseClients(t.Context()) })
+			require.Equal(t, protocol.PollingTimeout, api.call(req).Code, name)
+			(<-paused)()
+			require.Equal(t, protocol.Success, api.call(req).Code, "%s, after a handover that has failed", name)
+		}
+	})
+}
+
 func TestHeldCommitsAndLocksKeepTheirOrder(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)

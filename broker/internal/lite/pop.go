@@ -148,7 +148,12 @@ func (s *Service) fillOrPark(c *remoting.Call, p *pop, m mode) (int32, error) {
 		s.fill(p, g, cl)
 	}
 	h := p.PopLiteHeader
-	again := func() (any, error) { return s.popOnce(c, h) }
+	again := func() (any, error) {
+		if s.HandingOver() {
+			h.MaxMsgNum, h.AttemptID = 0, "" // so that the pop times out
+		}
+		return s.popOnce(c, h)
+	}
 	switch {
 	case p.total > 0:
 		return protocol.Success, nil

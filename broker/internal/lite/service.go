@@ -62,6 +62,7 @@ type Deps struct {
 	// CheckPop validates what a lite pop has in common with other pops. A parked pop is checked again when it wakes.
 	CheckPop      func(c *remoting.Call, h *protocol.PopLiteHeader) error
 	AcceptsWrites func() bool
+	HandingOver   func() bool           // reports whether the next master may not learn of a pop
 	ReadError     func(err error) error // converts a failed read into the client's error
 	Route         func(ctx context.Context, topic string) (*protocol.TopicRoute, error)
 	// RemoteQueues returns the queues that a topic has on other Brokers, from a cache.

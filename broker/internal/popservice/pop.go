@@ -54,6 +54,10 @@ func (s *Service) popOnce(c *remoting.Call, h *protocol.PopHeader, first bool) (
 	}
 	s.firstPop.Do(s.enableRecovery) // may wait for the slaves, so it precedes the start of the invisible time
 	req := s.newRequest(h, match)
+	if !first && s.HandingOver() {
+		c.SetStatus(protocol.PollingTimeout, "NO_MESSAGE_IN_QUEUE")
+		return req.result(), nil
+	}
 	req.useGuard(c.PeerID(), first)
 	req.readAll(topic)
 	s.Offsets.SetPopsBefore(s.logEnd)

@@ -90,6 +90,9 @@ type Deps struct {
 	Role    Role
 	Cluster Cluster
 
+	// HandingOver reports whether the next master may not learn of a pop. A woken pop then times out.
+	HandingOver func() bool
+
 	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group
 	// Reject logs a rejected pop with its remedy, and returns err.
 	Reject       func(group, topic string, err *protocol.Error, remedy string) error

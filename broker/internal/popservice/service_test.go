@@ -84,7 +84,7 @@ func newFixture(t *testing.T) *fixture {
 		BrokerName: "broker-a", StoreHost: host, ReviveTopic: "revive", ReviveQueues: 1, OrdersFile: file("orders"), BufferFile: file("buffer"),
 		Topics: meta.NewTopics(file("topics")), Groups: meta.NewGroups(file("groups")), Offsets: meta.NewOffsets(file("offsets")),
 		Parked: longpoll.New(clock), Stats: stats.New(clock, message.IsSystemTopic), Clock: clock, Random: func(int32) int32 { return 0 },
-		Positions: noStarts{}, Role: master{},
+		Positions: noStarts{}, Role: master{}, HandingOver: func() bool { return false },
 
 		FindGroup:      func(name string) (*protocol.GroupConfig, bool) { return protocol.NewGroupConfig(name), true },
 		Filter:         func(*protocol.PopHeader) (Filter, error) { return Filter{}, nil },

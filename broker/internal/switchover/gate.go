@@ -142,6 +142,16 @@ func (g *Gate) Pause(ctx context.Context) {
 	}
 }
 
+// HandingOver reports whether this master holds new requests because of Pause. The Gate does not see a parked request again.
+func (g *Gate) HandingOver() bool {
+	if g == nil || g.serving.Load() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pauses > 0 && g.Clock.Now().Before(g.holdUntil)
+}
+
 // Resume undoes one call of Pause.
 func (g *Gate) Resume() { g.update(func() { g.pauses-- }) }
 
