@@ -117,6 +117,7 @@ type scriptedBroker struct {
 	slave      atomic.Bool // it rejects sends and pulls
 	stalled    atomic.Bool // it responds to nothing, like a host that drops all packets
 	popDelay   atomic.Int64
+	resumesAt  atomic.Int64 // it responds to nothing until this Unix time in ms, as during a change of its role
 
 	mu     sync.Mutex
 	served []*protocol.Command
@@ -152,6 +153,7 @@ func (b *scriptedBroker) serve(ctx context.Context, c *remoting.Call, _ *protoco
 	if b.stalled.Load() {
 		<-ctx.Done()
 	}
+	time.Sleep(time.Until(time.UnixMilli(b.resumesAt.Load())))
 	if req.Code == protocol.PopMessage {
 		time.Sleep(time.Duration(b.popDelay.Load()))
 	}
@@ -298,6 +300,21 @@ func TestLongPollsButNotSendsMoveFromAnUnresponsiveMaster(t *testing.T) {
 		require.Equal(t, protocol.SystemError, code)
 		require.LessOrEqual(t, took, 6*time.Second)
 		require.Empty(t, slave.requests(protocol.SendMessageV2), "the former master may have stored it")
+	})
+}
+
+func TestSendStaysOnAFormerMasterThatIsChangingItsRole(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		master, slave := c.startBroker("a", "a:1", 0), c.startBroker("a", "a:2", 2)
+		client := c.client()
+		client.expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders n=a", "m")
+		master.resumesAt.Store(time.Now().Add(2 * time.Second).UnixMilli())
+		send := client.start(protocol.SendMessageV2, sendFields+"orders n=a")
+		time.Sleep(100 * time.Millisecond)
+		slave.register(0)
+		code, _ := send()
+		require.Equal(t, protocol.Success, code)
+		require.Empty(t, slave.requests(protocol.SendMessageV2))
 	})
 }
 

@@ -95,17 +95,19 @@ func NewCluster(cfg Config) *Cluster {
 func (cl *Cluster) NewClient(callbacks *remoting.Mux) *remoting.Client {
 	cfg := remoting.DefaultClientConfig()
 	cfg.TLS = cl.cfg.TLS
+	return remoting.NewClient(cfg, callbacks, cl.cfg.Log, cl.dial)
+}
+
+func (cl *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	dial := cl.cfg.Dial
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
-	return remoting.NewClient(cfg, callbacks, cl.cfg.Log, func(ctx context.Context, network, addr string) (net.Conn, error) {
-		nc, err := dial(ctx, network, addr)
-		if err != nil { // Call also dials, after GO_AWAY
-			return nil, rpc.NotSentError{Err: err}
-		}
-		return nc, nil
-	})
+	nc, err := dial(ctx, network, addr)
+	if err != nil { // Call also dials, after GO_AWAY
+		return nil, rpc.NotSentError{Err: err}
+	}
+	return nc, nil
 }
 
 // Close closes all connections.

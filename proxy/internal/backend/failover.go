@@ -61,28 +61,49 @@ type master struct {
 	replaced     context.Context // canceled when the successor registers
 	markReplaced context.CancelFunc
 	probe        sync.Once
-	unresponsive chan struct{} // closed if it has not responded to the probe
+	probed       chan struct{} // closed when the probe has ended
+	responds     bool          // set before probed is closed
 }
 
 func newMaster(addr string) *master {
-	m := &master{addr: addr, unresponsive: make(chan struct{})}
+	m := &master{addr: addr, probed: make(chan struct{})}
 	m.replaced, m.markReplaced = context.WithCancel(context.Background())
 	return m
 }
 
-// probeFormer queries a replaced master once, and returns a channel that is closed if it does not respond.
-func (cl *Cluster) probeFormer(m *master) <-chan struct{} {
+// isRunning reports whether a replaced master can still complete a request that was sent at the given time. While a Broker
+// changes its role, its host accepts connections but nothing responds, so a recent request then waits until maxHold.
+func (cl *Cluster) isRunning(ctx context.Context, m *master, sent time.Time) bool {
 	m.probe.Do(func() {
 		run.Spawn("former master probe", func() {
-			ctx, cancel := context.WithCancel(cl.closed) // a deadline would make the client replace its connection
-			defer cancel()
-			defer wall.AfterFunc(probeTimeout, cancel).Stop()
-			if _, err := cl.Call(ctx, m.addr, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil)); err != nil && !rpc.Rejected(err) {
-				close(m.unresponsive)
-			}
+			m.responds = cl.probe(m.addr)
+			close(m.probed)
 		})
 	})
-	return m.unresponsive
+	timer := wall.NewTimer(max(probeTimeout, maxHold-wall.Since(sent)))
+	defer timer.Stop()
+	select {
+	case <-m.probed:
+		return m.responds
+	case <-timer.Chan():
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// probe reports whether a Broker accepts a connection within probeTimeout, and responds within maxHold.
+func (cl *Cluster) probe(addr string) bool {
+	ctx, cancel := context.WithCancel(cl.closed) // a deadline would make the client replace its connection
+	defer cancel()
+	defer wall.AfterFunc(maxHold, cancel).Stop()
+	dialTimeout := wall.AfterFunc(probeTimeout, cancel)
+	conn, err := cl.dial(ctx, "tcp", addr)
+	if dialTimeout.Stop(); err != nil {
+		return false
+	}
+	_ = conn.Close() // nothing was written
+	_, err = cl.Call(ctx, addr, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil))
+	return err == nil || rpc.Rejected(err)
 }
 
 // CallFunc sends a request over an open connection.
@@ -134,6 +155,7 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 	var addr string // set before connected is closed
 	if m != nil {
 		defer cl.pollWhile(&cl.poller.active)()
+		began := wall.Now()
 		attemptCtx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer context.AfterFunc(m.replaced, func() {
@@ -142,11 +164,8 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 				if addr != m.addr && !isPull { // a slave is relaying it, or it went to the successor
 					return
 				}
-				if !isPull {
-					select {
-					case <-cl.probeFormer(m):
-					case <-attemptCtx.Done():
-					}
+				if !isPull && cl.isRunning(attemptCtx, m, began) {
+					return
 				}
 			default:
 			}
