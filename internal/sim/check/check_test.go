@@ -132,7 +132,7 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"late ack", single, pop, held + "62 ack m; 63 consume m receipt=1", ""},
 		{"lock", elected, pull, "1 lock q by=x lease=30; 20 !kill; 25 lock q by=y", Exclusion},
 		{"lock from before idle days", elected, pull, "1 lock q by=x lease=30; 19 !idle; 20 !kill; 25 lock q by=y", ""},
-		{"idle days without a failure", elected, pull, "1 lock q by=x lease=30; 19 !idle; 25 lock q by=y", Exclusion},
+		{"idle days without a crash", elected, pull, "1 lock q by=x lease=30; 19 !idle; 20 !pause; 25 lock q by=y", Exclusion},
 		{"lock renewed after idle days", elected, pull, "1 lock q by=x lease=30; 2 !idle; 3 lock q by=x lease=30; 20 !kill; 25 lock q by=y", Exclusion},
 		{"unlocked", elected, pull, "1 lock q by=x lease=30; 2 unlock q by=x; 3 lock q by=y", ""},
 		{"offset reused", elected, pull, "1 send m; 2 consume m; 3 !power-loss; 5 send n; 6 consume n", OffsetReused},

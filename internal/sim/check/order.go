@@ -109,12 +109,12 @@ func (c *checker) mayLoseRenewals(acquired, next *history.Op) bool {
 	})
 }
 
-// reloadedAfterIdleDays reports whether idle days, and then a failure, lie between a renewal and next. The jump of the wall
+// reloadedAfterIdleDays reports whether idle days, and then a crash, lie between a renewal and next. The jump of the wall
 // clocks leaves a running Broker's locks alone, but to the Broker that loads them the renewal is days old.
 func (c *checker) reloadedAfterIdleDays(renewal, next *history.Op) bool {
 	return slices.ContainsFunc(c.Faults, func(idle history.Fault) bool {
 		return idle.Effect == history.Idle && renewal.Start <= idle.Start && slices.ContainsFunc(c.failures, func(f failure) bool {
-			return f.allowance[progress] > 0 && f.Broker == next.Queue.Broker && idle.Start <= f.Start && f.Start <= next.End
+			return crashes(c.History, f.Fault) && f.Broker == next.Queue.Broker && idle.Start <= f.Start && f.Start <= next.End
 		})
 	})
 }
