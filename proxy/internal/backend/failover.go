@@ -91,18 +91,20 @@ func (cl *Cluster) isRunning(ctx context.Context, m *master, sent time.Time) boo
 	return false
 }
 
-// probe reports whether a Broker accepts a connection within probeTimeout, and responds within maxHold.
+// probe reports whether a Broker responds within probeTimeout or, if it has accepted a new connection by then, within maxHold.
 func (cl *Cluster) probe(addr string) bool {
 	ctx, cancel := context.WithCancel(cl.closed) // a deadline would make the client replace its connection
 	defer cancel()
 	defer wall.AfterFunc(maxHold, cancel).Stop()
-	dialTimeout := wall.AfterFunc(probeTimeout, cancel)
-	conn, err := cl.dial(ctx, "tcp", addr)
-	if dialTimeout.Stop(); err != nil {
-		return false
-	}
-	_ = conn.Close() // nothing was written
-	_, err = cl.Call(ctx, addr, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil))
+	unreachable := wall.AfterFunc(probeTimeout, cancel)
+	defer unreachable.Stop()
+	run.Spawn("former master dial", func() {
+		if conn, err := cl.dial(ctx, "tcp", addr); err == nil {
+			unreachable.Stop()
+			_ = conn.Close() // nothing was written
+		}
+	})
+	_, err := cl.Call(ctx, addr, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil))
 	return err == nil || rpc.Rejected(err)
 }
 
