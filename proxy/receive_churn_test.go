@@ -90,9 +90,6 @@ type messageState struct {
 	messageGroup, number int
 	acked                bool
 	holder               *member // no other member may receive the message
-	// A gRPC consumer crashed while holding the message. The Proxy keeps renewing it for a while, which can race with a
-	// redelivery because the test's clock runs faster than the server.
-	abandoned bool
 }
 
 func (c *churn) actions() map[string]func(*rapid.T) {
@@ -111,8 +108,8 @@ func (c *churn) actions() map[string]func(*rapid.T) {
 			m := c.randomMember(rt)
 			c.acknowledge(m, rapid.IntRange(0, len(m.unacked)).Draw(rt, "count"))
 		},
-		"leave": func(rt *rapid.T) { c.remove(c.randomMember(rt), consumer.leave, false) },
-		"die":   func(rt *rapid.T) { c.remove(c.randomMember(rt), consumer.die, true) },
+		"leave": func(rt *rapid.T) { c.remove(c.randomMember(rt), consumer.leave) },
+		"die":   func(rt *rapid.T) { c.remove(c.randomMember(rt), consumer.die) },
 		"pass":  func(rt *rapid.T) { c.advance(time.Duration(rapid.IntRange(1, 20).Draw(rt, "seconds")) * time.Second) },
 	}
 }
@@ -165,7 +162,7 @@ func (c *churn) take(m *member, queue int32) {
 		require.NotNil(c.rt, f, "%q was sent", g.body)
 		require.Equal(c.rt, []string{"id" + g.body, fmt.Sprint("key", f.messageGroup), []string{"gRPC", "remoting"}[f.messageGroup%2]},
 			[]string{g.id, g.messageGroup, g.sender})
-		require.False(c.rt, f.acked && !f.abandoned, "%q came to %s after it was acknowledged", g.body, m.name)
+		require.False(c.rt, f.acked, "%q came to %s after it was acknowledged", g.body, m.name)
 		if f.holder != nil {
 			require.Nil(c.rt, f.holder, "%q came to %s while %s works on it", g.body, m.name, f.holder.name)
 		}
@@ -189,11 +186,10 @@ func (c *churn) acknowledge(m *member, count int) {
 }
 
 // remove stops a member. Its unacknowledged messages may be redelivered to others.
-func (c *churn) remove(m *member, how func(consumer), died bool) {
+func (c *churn) remove(m *member, how func(consumer)) {
 	how(m.consumer)
 	for _, w := range m.unacked {
-		f := c.known[w.body]
-		f.holder, f.abandoned = nil, f.abandoned || died
+		c.known[w.body].holder = nil
 	}
 	for i, other := range c.members {
 		if other == m {
@@ -219,7 +215,7 @@ func (c *churn) advance(d time.Duration) {
 // finish consumes all remaining messages with one last member.
 func (c *churn) finish() {
 	for len(c.members) > 0 {
-		c.remove(c.members[0], consumer.leave, false)
+		c.remove(c.members[0], consumer.leave)
 	}
 	c.join("simple")
 	last := c.members[0]
@@ -239,5 +235,5 @@ func (c *churn) finish() {
 		}
 		c.acknowledge(last, len(last.unacked))
 	}
-	c.remove(last, consumer.leave, false)
+	c.remove(last, consumer.leave)
 }

@@ -33,8 +33,7 @@ func (b *renewalCounter) Handle(ctx context.Context, broker string, who remoting
 	return b.Brokers.Handle(ctx, broker, who, cmd)
 }
 
-// renew advances the clock to a renewal and waits for its end. Until then the Broker may not have acknowledged the old
-// checkpoint, which a further advance would expire.
+// renew advances the clock to a renewal and waits for its end. A further advance could otherwise make it too late.
 func (b *renewalCounter) renew(srv *rmqtest.Server) {
 	before := b.finished.Load()
 	srv.Advance(55 * time.Second) // the invisible time is one minute

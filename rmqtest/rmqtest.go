@@ -167,8 +167,9 @@ func (s *Server) stoppedMessage() string {
 
 // Advance moves the Broker's clock forward. When it returns, all delayed messages, scheduled messages and retries that
 // are due have been delivered to their topics. A popped message that was not acknowledged is redelivered 3 seconds
-// after its invisible time. Transaction checks follow shortly after. Clients stay connected. They use the real clock,
-// so a delivery time that a client computes may already have passed on the Broker.
+// after its invisible time; a pop or a change of that time during Advance may need 3 seconds more. Transaction checks
+// follow shortly after. Clients stay connected. They use the real clock, so a delivery time that a client computes may
+// already have passed on the Broker.
 func (s *Server) Advance(d time.Duration) {
 	s.t.Helper()
 	if !s.enter() {

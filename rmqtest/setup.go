@@ -82,8 +82,9 @@ func newSetup(options []Option) (*setup, error) {
 	s.broker.BindAddress, s.broker.BrokerIP1 = loopback, loopback
 	s.broker.BrokerName = "broker-a"
 
-	// Disable these timeouts: heartbeats and fsync do not speed up when a test advances the Broker's clock.
+	// Disable these timeouts: heartbeats, appends and fsync do not speed up when a test advances the Broker's clock.
 	s.broker.ChannelExpiredTimeout, s.broker.SyncFlushTimeout = math.MaxInt32*1000, math.MaxInt32
+	s.broker.OSPageCacheBusyTimeout = math.MaxInt32
 	s.broker.TimerPrecisionMs = 1 // so that a message is due exactly after its delay, not up to 1 s later
 
 	if chosen.folder == "" {

@@ -8,6 +8,7 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,15 +99,20 @@ type reviveQueue struct {
 	next    int64         // offset of the next record
 	pending []*Checkpoint // checkpoints that still wait for acks or redelivery, in queue order
 	byID    map[ID]*Checkpoint
-	// early has the acks without a checkpoint, until the timer has caught up after the start; then it is nil. A promoted slave
-	// stores its buffered checkpoints while its timer is already delivering their acks.
-	early map[ID][]int64
+	// early has the acks without a checkpoint, until the timer has caught up. An ack that is already due bypasses the timer,
+	// and a promoted slave stores its buffered checkpoints while its timer is already delivering their acks.
+	early map[ID]earlyAck
 	// imported has the pending checkpoints that came from RocksDB. Each has one message, and lacks the start offset of
 	// its pop, by which acks refer to it.
 	imported map[ID]*Checkpoint
 	// copied has the pending checkpoints with a later duplicate in the queue. After a restart, the committed offset can
 	// lie between their acks and the duplicate.
 	copied map[*Checkpoint]bool
+}
+
+type earlyAck struct {
+	offsets []int64
+	untilMs int64 // the checkpoint has arrived when the watermark reaches this time; 0 until the round has read all records
 }
 
 // NewService returns a Service. Nothing runs before Run.
@@ -129,7 +135,7 @@ func (s *Service) loop(ctx context.Context, round func(pastMs int64)) error {
 	s.queues = make([]reviveQueue, s.Queues)
 	for id := range s.queues {
 		q := &s.queues[id]
-		q.byID, q.early = map[ID]*Checkpoint{}, map[ID][]int64{}
+		q.byID, q.early = map[ID]*Checkpoint{}, map[ID]earlyAck{}
 		if last, ok := s.Offsets.Query(message.ReviveGroup, s.Topic, int32(id)); ok {
 			q.next = last + 1
 		}
@@ -153,9 +159,7 @@ func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
 	if more, err := s.read(q, id, func(m *message.Message) error { return q.take(m, &s.Deps) }); more || err != nil {
 		return err
 	}
-	if pastMs >= s.finished.startMs { // the timer has delivered the records that were overdue at the start
-		q.early = nil
-	}
+	q.expireEarly(pastMs, s.Clock.Now().UnixMilli())
 	for len(q.pending) > 0 && ctx.Err() == nil && q.pending[0].DueMs+GraceMs < pastMs {
 		c := q.pending[0]
 		if err := s.finish(c, id); err != nil {
@@ -215,7 +219,7 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 			return nil
 		}
 		c.ReviveOffset, c.DueMs = q.next, c.PopTimeMs+c.InvisibleMs
-		c.ackAll(q.early[c.id()])
+		c.ackAll(q.early[c.id()].offsets)
 		q.pending = append(q.pending, c)
 		q.byID[c.id()] = c
 		if m.Flag == pending.CheckpointFlag {
@@ -232,11 +236,25 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 		q.ackImported(a.id(), offsets)
 		if c := q.byID[a.id()]; c != nil {
 			c.ackAll(offsets)
-		} else if q.early != nil { // otherwise the ack is too late, or its message was never popped
-			q.early[a.id()] = append(q.early[a.id()], offsets...)
+		} else {
+			q.early[a.id()] = earlyAck{offsets: append(q.early[a.id()].offsets, offsets...)}
 		}
 	}
 	return nil
+}
+
+// expireEarly drops the acks whose checkpoint can no longer arrive: they are too late, or their message was never popped.
+func (q *reviveQueue) expireEarly(pastMs, nowMs int64) {
+	if len(q.early) == 0 {
+		return
+	}
+	kept := map[ID]earlyAck{} // a new map releases the memory of a burst
+	for id, a := range q.early {
+		if a.untilMs = cmp.Or(a.untilMs, nowMs); a.untilMs > pastMs {
+			kept[id] = a
+		}
+	}
+	q.early = kept
 }
 
 func (q *reviveQueue) ackImported(id ID, offsets []int64) {

@@ -167,6 +167,11 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	if receipt.ReviveQueue == protocol.OrderedReviveQueue {
 		return s.changeOrderedInvisibleTime(h, receipt.PopTimeMs), nil
 	}
+	sameMessage := &s.changing[uint64(h.Offset+int64(h.QueueID))%uint64(len(s.changing))]
+	sameMessage.Lock()
+	defer sameMessage.Unlock()
+	s.watermark.changing.RLock()
+	defer s.watermark.changing.RUnlock()
 	original := receipt // a client that lost the response retries with the old receipt
 	receipt = s.inflight.Current(pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, h.Offset, original)
 	next := &pop.Checkpoint{

@@ -114,12 +114,17 @@ func (s *Service) writeRecord(m *message.Message, reviveQueue int32) (end int64,
 
 // newReviver returns the service that redelivers messages whose invisible time expired without an ack.
 func (s *Service) newReviver() *pop.Service {
+	past := delay.NewPast(s.timer)
 	return pop.NewService(pop.Deps{
 		Log: unconfirmedStore{s.store}, Offsets: s.Offsets, Topic: s.ReviveTopic, Queues: s.ReviveQueues, BrokerName: s.BrokerName,
 		Every:  func() time.Duration { return time.Duration(s.Config().ReviveInterval) * time.Millisecond },
-		PastMs: delay.NewPast(s.timer).BeforeMs,
+		PastMs: func() int64 { return s.watermark.beginRound(past) },
 		Known:  s.isKnown, Redelivered: s.ackRedelivered,
-		Read: s.countRead, Fetch: s.fetchPopped, Archived: s.Archived, Retry: s.retryPopped, Write: s.writeCheckpoint,
+		Read: func(m *message.Message, c *pop.Checkpoint, a *pop.Ack) {
+			s.watermark.noteRecordRead()
+			s.countRead(m, c, a)
+		},
+		Fetch: s.fetchPopped, Archived: s.Archived, Retry: s.retryPopped, Write: s.writeCheckpoint,
 		GivesUp: func() bool { return s.Config().SkipWhenCKRePutReachMaxTimes },
 		Ended: func(c *pop.Checkpoint) {
 			before, now := s.inflight.End(c)

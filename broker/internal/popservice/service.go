@@ -169,6 +169,8 @@ type Service struct {
 
 	queues          pop.Queues
 	inflight        pop.Flights
+	watermark       reviveWatermark
+	changing        [64]sync.Mutex // by queue and offset: the retry of a stalled change of invisible time must replace it
 	orders          *pop.Orders
 	buffer          *pop.Interim
 	nextReviveQueue atomic.Uint32
@@ -231,8 +233,11 @@ func (s *Service) FirstUnacked(q pop.Queue) (Unacked, bool) {
 	return Unacked{offset, unblockMs, max(out.OrderedEnd-offset, 0), deliveries}, deliveries > 0 && offset >= committed
 }
 
-// Overdue reports whether any popped message should have been redelivered by now.
-func (s *Service) Overdue() bool { return s.inflight.Overdue(s.nowMs()) }
+// Overdue reports whether the revive service is about to redeliver a popped message without more time passing.
+func (s *Service) Overdue() bool {
+	nowMs := s.nowMs()
+	return !s.watermark.caughtUp(nowMs) && s.inflight.Overdue(nowMs)
+}
 
 // RecordsInTimer returns how many of the checkpoints and acks written since startup are still in the timer.
 func (s *Service) RecordsInTimer() int64 {
