@@ -101,7 +101,7 @@ func (s *Server) renewLoop(ctx context.Context) error {
 				if c.isExpired() {
 					running.Go(func() { s.unregister(c) })
 				} else if c.isIdle() && c.holdsAny() {
-					running.Go(c.returnAllHeld)
+					running.Go(func() { c.returnHeld(func(*heldMessage) bool { return c.isIdle() }) }) // it may have just received again
 				} else if s.guard() != nil && c.holdsAny() {
 					running.Go(func() { c.returnHeld((*heldMessage).isRevoked) })
 				}
