@@ -92,8 +92,11 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 func (b *Broker) withholdSendBackErrors() remoting.MuxOption {
 	warnings := b.log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute})
 	return remoting.WithFailureHook(func(c *remoting.Call, resp *protocol.Command, _ bool) {
-		if c.Request().Code != protocol.ConsumerSendMsgBack || b.isDeletedByRetention(resp) {
+		if c.Request().Code != protocol.ConsumerSendMsgBack {
 			return
+		}
+		if b.isDeletedByRetention(resp) {
+			resp.SetField(clientrelay.DeletedField, "true")
 		}
 		if _, relayed := c.Request().Field(clientrelay.RelayedForField); !relayed {
 			clientrelay.WithholdSendBackError(c, resp, &warnings)
@@ -101,15 +104,14 @@ func (b *Broker) withholdSendBackErrors() remoting.MuxOption {
 	})
 }
 
-// isDeletedByRetention reports whether a send back has failed for that reason. No repetition can succeed, so without a
-// response a message that always fails would block its queue.
+// isDeletedByRetention reports whether a send back has failed for that reason.
 func (b *Broker) isDeletedByRetention(resp *protocol.Command) bool {
 	text, missing := strings.CutPrefix(resp.Remark, noSentBackRecord)
 	if !missing {
 		text, missing = strings.CutPrefix(resp.Remark, noRecord) // from access control
 	}
 	phyOffset, err := strconv.ParseInt(text, 10, 64)
-	return missing && err == nil && phyOffset < b.store.Marks().Min
+	return missing && err == nil && phyOffset >= 0 && phyOffset < b.store.Marks().Min
 }
 
 // isOtherMessage reports whether a client's message ID, which may be empty, is not that of m.

@@ -237,6 +237,30 @@ func TestRemotingGoClientGetsNoResponseToAFailedSendBack(t *testing.T) {
 	})
 }
 
+// No repetition can succeed, so without a response the message would block its queue.
+func TestRemotingGoClientGetsAResponseToTheSendBackOfADeletedMessage(t *testing.T) {
+	inBothModes(t, func(t *testing.T, srv *rmqtest.Server, addr string, _ func()) {
+		c, admin := dialRemoting(t, addr, "", ""), dialRemoting(t, srv.BrokerAddr(), "", "")
+		c.expect(protocol.Success, protocol.HeartBeat, "", heartbeatOf("c"))
+		log := testparts.Of(srv).Broker.Store()
+		for log.Marks().Appended < 2<<20 {
+			c.expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders", strings.Repeat("m", 100_000))
+		}
+		srv.WaitFor("retention", func() bool {
+			admin.expect(protocol.Success, protocol.DeleteExpiredCommitLog, "", "")
+			srv.Advance(10 * time.Second)
+			return log.Marks().Min > 0
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		req := remotingtest.Request(protocol.ConsumerSendMsgBack, "group=billing delayLevel=0 originTopic=orders offset=0", "")
+		req.Language = protocol.LangGo
+		resp, err := c.Call(ctx, addr, req)
+		require.NoError(t, err)
+		require.Equal(t, "look message by offset failed, 0", resp.Remark)
+	}, rmqtest.Config("fileReservedTime", "0"), rmqtest.Config("maxMessageSize", "131072"), rmqtest.Config("mappedFileSizeCommitLog", "1048576"))
+}
+
 func TestRemotingBadRequests(t *testing.T) {
 	inBothModes(t, func(t *testing.T, _ *rmqtest.Server, addr string, _ func()) {
 		c, long := dialRemoting(t, addr, "", ""), strings.Repeat("x", 10_000)

@@ -27,6 +27,9 @@ const (
 // RelayedForField marks a request that a slave has relayed, and has the client's address.
 const RelayedForField = "relayedFor"
 
+// DeletedField marks the error response to the CONSUMER_SEND_MSG_BACK of a message that retention has deleted.
+const DeletedField = "deletedByRetention"
+
 // identityFields say who has sent a request. Only the relay may set them, because the Broker trusts it.
 var identityFields = []string{protocol.ExtAccessKey, protocol.ExtSignature, protocol.ExtSecurityToken, "onBehalfOf", RelayedForField}
 
@@ -61,10 +64,11 @@ func SendBackLanguage(client protocol.Language) protocol.Language {
 }
 
 // WithholdSendBackError drops the error response to a Go client's CONSUMER_SEND_MSG_BACK. That client takes any response for a
-// success and commits the message's offset; after a timeout it tries again. It is called from a failure hook.
+// success and commits the message's offset; after a timeout it tries again. A response with DeletedField is sent, because no
+// repetition can succeed and the message would block its queue. It is called from a failure hook.
 func WithholdSendBackError(c *remoting.Call, resp *protocol.Command, warnings *zerolog.Logger) {
 	req := c.Request()
-	if req.Language != protocol.LangGo {
+	if _, deleted := resp.Field(DeletedField); deleted || req.Language != protocol.LangGo {
 		return
 	}
 	group, _ := req.Field("group")
