@@ -15,6 +15,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"rocketd/internal/archive"
@@ -109,12 +110,18 @@ func (b bucketClient) isLost(key string) bool {
 	return b.bucket.active[losingObjects] > 0 && len(b.bucket.objects[key])%2 == 0 && archive.IsObjectName(path.Base(key))
 }
 
-// isCatalogued reports whether all replicas have seen an object. One that has not cannot know that it is missing.
-func (b bucketClient) isCatalogued(name string) bool {
-	return !slices.ContainsFunc(b.process.host.group.replicas, func(h *host) bool {
+// catalogs returns the catalog of each replica. It copies their disks, and a run has no garbage collection.
+func (b bucketClient) catalogs() (all [][]byte) {
+	for _, h := range b.process.host.group.replicas {
 		catalog, _ := vfs.ReadFile(h.disk.files.Clone(), storeDir+"/archive.catalog")
-		return !bytes.Contains(catalog, []byte(name))
-	})
+		all = append(all, catalog)
+	}
+	return all
+}
+
+// isCatalogued reports whether all replicas have seen an object. One that has not cannot know that it is missing.
+func isCatalogued(catalogs [][]byte, name string) bool {
+	return !slices.ContainsFunc(catalogs, func(catalog []byte) bool { return !bytes.Contains(catalog, []byte(name)) })
 }
 
 func (b bucketClient) ReadAt(ctx context.Context, name string, p []byte, offset int64) error {
@@ -137,8 +144,9 @@ func (b bucketClient) ReadAt(ctx context.Context, name string, p []byte, offset 
 func (b bucketClient) List(ctx context.Context, after string) (objects []archive.Info, err error) {
 	err = b.request(ctx, hanging)
 	defer b.mu.Unlock()
+	catalogs := sync.OnceValue(b.catalogs)
 	for _, key := range slices.Sorted(maps.Keys(b.bucket.objects)) {
-		if name, ok := strings.CutPrefix(key, b.prefix); ok && err == nil && name > after && (!b.isLost(key) || !b.isCatalogued(name)) {
+		if name, ok := strings.CutPrefix(key, b.prefix); ok && err == nil && name > after && (!b.isLost(key) || !isCatalogued(catalogs(), name)) {
 			objects = append(objects, archive.Info{Name: name, Size: int64(len(b.bucket.objects[key]))})
 		}
 	}
