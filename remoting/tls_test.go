@@ -153,17 +153,17 @@ func TestAPeerThatDoesNotReadHoldsNoCopiesOverTLS(t *testing.T) {
 	require.NoError(t, err)
 	r := remotingtest.NewRaw(t, nc)
 	body := bytes.Repeat([]byte("0123456789a"), 100_000)
-	for i := range int32(calls) {
+	var parked []*Call // all before the first reply: the server stops reading from a peer that does not read
+	for i := range int32(calls + 1) {
 		r.WriteFrame(request(codePark, i, "", nil))
+		parked = append(parked, <-f.parked)
 	}
-	for range calls {
-		call := <-f.parked
+	for _, call := range parked[:calls] {
 		call.Attach(&pieces{[][]byte{body[:7], body[7:]}, &f.released})
 		call.Reply(&echoHeader{}, nil)
 	}
 	require.Zero(t, f.server.memory.used.Load())
-	r.WriteFrame(request(codePark, calls, "", nil))
-	call := <-f.parked
+	call := parked[calls]
 	call.Attach(&heapPieces{pieces{[][]byte{body}, &f.released}})
 	call.Reply(&echoHeader{}, nil)
 	require.GreaterOrEqual(t, f.server.memory.used.Load(), int64(len(body)), "a body on the heap is counted")
