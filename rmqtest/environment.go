@@ -17,6 +17,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/testparts"
 	"rocketd/vfs"
 )
 
@@ -32,26 +33,26 @@ type ports struct {
 // portTries limits the attempts to find a Broker port whose VIP port (port - 2) is also free.
 const portTries = 100
 
-func openPorts() (*ports, error) {
+func openPorts(network testparts.Network) (*ports, error) {
 	p := &ports{}
-	if err := p.open(); err != nil {
+	if err := p.open(network); err != nil {
 		return nil, errors.Join(err, p.close())
 	}
 	return p, nil
 }
 
-func (p *ports) open() (err error) {
-	if p.names, err = net.Listen("tcp", loopback+":0"); err != nil {
+func (p *ports) open(network testparts.Network) (err error) {
+	if p.names, err = network.Listen("tcp", loopback+":0"); err != nil {
 		return err
 	}
-	if p.ha, err = net.Listen("tcp", loopback+":0"); err != nil {
+	if p.ha, err = network.Listen("tcp", loopback+":0"); err != nil {
 		return err
 	}
 	for range portTries {
-		if p.broker, err = net.Listen("tcp", loopback+":0"); err != nil {
+		if p.broker, err = network.Listen("tcp", loopback+":0"); err != nil {
 			return err
 		}
-		if p.vip, err = net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(int(portOf(p.broker))-2))); err == nil {
+		if p.vip, err = network.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(int(portOf(p.broker))-2))); err == nil {
 			return nil
 		}
 		_ = p.broker.Close() // the VIP port is taken: release this port and try another

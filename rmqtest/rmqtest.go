@@ -77,12 +77,21 @@ func init() {
 		s := server.(*Server)
 		return testparts.Parts{Broker: s.broker, Clock: s.clock, Log: s.logs.logger()}
 	}
+	testparts.StartOn = func(t testing.TB, network testparts.Network, options any) any {
+		t.Helper()
+		return startOn(t, network, options.([]Option))
+	}
 }
 
 // Start starts servers for the duration of the test and returns when clients can connect. An error fails the test.
 func Start(t testing.TB, options ...Option) *Server {
 	t.Helper()
-	running, err := start(options)
+	return startOn(t, tcpNetwork, options)
+}
+
+func startOn(t testing.TB, network testparts.Network, options []Option) *Server {
+	t.Helper()
+	running, err := start(network, options)
 	if err != nil {
 		t.Fatalf("rmqtest: %v", err)
 	}
@@ -93,7 +102,7 @@ func Start(t testing.TB, options ...Option) *Server {
 
 // Run starts servers that several tests share, until Close is called. Failures panic, because there is no test.
 func Run(options ...Option) *Server {
-	running, err := start(options)
+	running, err := start(tcpNetwork, options)
 	if err != nil {
 		panic(fmt.Sprintf("rmqtest: %v", err))
 	}

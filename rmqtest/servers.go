@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/run"
+	"rocketd/internal/testparts"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -43,12 +45,15 @@ const (
 	stageNamesrv
 )
 
-func start(options []Option) (*servers, error) {
+// tcpNetwork leaves Dial to the servers' default.
+var tcpNetwork = testparts.Network{Listen: net.Listen}
+
+func start(network testparts.Network, options []Option) (*servers, error) {
 	c, err := newSetup(options)
 	if err != nil {
 		return nil, err
 	}
-	ports, err := openPorts()
+	ports, err := openPorts(network)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +63,7 @@ func start(options []Option) (*servers, error) {
 	c.broker.NamesrvAddr = s.namesrvAddr
 	// The NameServer's clock is frozen. Otherwise the Broker's registration would expire when a test advances the time.
 	s.namesrv, err = namesrv.New(c.names, namesrv.Deps{
-		FS: vfs.NewMem(), Clock: clockwork.NewFakeClockAt(time.Now()), Log: s.logs.logger(), Listen: ports.listen,
+		FS: vfs.NewMem(), Clock: clockwork.NewFakeClockAt(time.Now()), Log: s.logs.logger(), Listen: ports.listen, Dial: network.Dial,
 		Intercept: func(ctx context.Context, c *remoting.Call) error {
 			if err := s.beforeRoute(c); err != nil {
 				return err
@@ -71,7 +76,8 @@ func start(options []Option) (*servers, error) {
 	}
 	s.broker, err = broker.New(c.broker, broker.Deps{
 		FS: c.disk, Clock: s.clock, Log: s.logs.logger(), Host: broker.Host{PID: os.Getpid(), IP: loopback},
-		Listen: ports.listen, Meaningless: noOpKeys(),
+		Listen: ports.listen, Dial: network.Dial, Meaningless: noOpKeys(),
+		Rand: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0)), // repeatable in virtual time
 		Intercept: func(ctx context.Context, c *remoting.Call) error {
 			return s.faults.intercept(ctx, s.broker, c)
 		},
@@ -120,6 +126,7 @@ func (s *servers) stop() error {
 	s.cancel()
 	err := <-s.done
 	s.clock.stopTimers()
+	_ = s.faults.ports.close() // the servers have closed only the listeners that they used
 	return err
 }
 

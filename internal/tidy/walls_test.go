@@ -70,7 +70,7 @@ var ours = map[string][]string{
 	"internal/run":          {},
 	"internal/routecheck":   {"compat", "protocol", "remoting", "internal"},
 	"internal/sim":          {"compat", "protocol", "remoting", "store", "vfs", "link", "broker", "namesrv", "proxy", "route", "admin", "internal"},
-	"internal/testkit":      {"internal"},
+	"internal/testkit":      {"internal", "remoting/remotingtest"},
 	"internal/tidy":         {"compat", "internal"},
 	"internal/handover":     {"protocol/message", "vfs"},
 	"internal/convert":      {"access", "broker/meta", "compat", "protocol", "store", "table", "vfs", "internal"},
