@@ -198,15 +198,16 @@ func (c *client) isIdle() bool {
 	return c.server.Clock.Since(c.lastCall) >= clientIdleTimeout
 }
 
-// unregister removes a client from the registry and from the Brokers.
-func (s *Server) unregister(c *client) {
+// unregisterIf removes a client from the registry and from the Brokers, if gone is true. gone runs under the lock with
+// which a call looks up its client, so a client that has made a call since the caller's own check keeps its messages.
+func (s *Server) unregisterIf(c *client, gone func() bool) {
 	s.clients.mu.Lock()
-	known := s.clients.known[c.key()] == c
-	if known {
+	remove := s.clients.known[c.key()] == c && gone()
+	if remove {
 		delete(s.clients.known, c.key())
 	}
 	s.clients.mu.Unlock()
-	if known {
+	if remove {
 		s.disconnect(c)
 	}
 }
@@ -267,12 +268,15 @@ func (c *client) lastHeartbeat() (topics []string, beat []byte, err error) {
 
 // streamClosed handles the end of a Telemetry stream. The client stays registered unless there are too many clients.
 func (s *Server) streamClosed(c *client, out *outbox) {
-	c.mu.Lock()
-	newest := c.out == out
-	c.mu.Unlock()
-	if newest && s.clients.count() > maxClients {
-		s.unregister(c)
+	if s.clients.count() > maxClients {
+		s.unregisterIf(c, func() bool { return c.isNewestStream(out) })
 	}
+}
+
+func (c *client) isNewestStream(out *outbox) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.out == out
 }
 
 func (c *client) setOutbox(out *outbox) {

@@ -6,7 +6,10 @@ import (
 	"context"
 	"io"
 	"strconv"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/jonboulle/clockwork"
@@ -56,4 +59,56 @@ func TestClientsWithoutStreamAreLimited(t *testing.T) {
 	require.Equal(t, []string{"orders", "notes"}, s.client(as("last")).topics, "a registered client is still updated")
 	require.NoError(t, s.Telemetry(shortStream{ctx: as("listener"), open: func() { require.Equal(t, maxClients+1, len(s.clients.all())) }}))
 	require.Equal(t, maxClients, len(s.clients.all()))
+}
+
+// callAfterCheck is a clock on which a client makes a call right after the Proxy has first found it idle.
+type callAfterCheck struct {
+	clockwork.Clock
+	client *client
+	called bool
+}
+
+// Since is called with client.mu locked.
+func (c *callAfterCheck) Since(t time.Time) time.Duration {
+	elapsed := c.Clock.Since(t)
+	if elapsed >= clientIdleTimeout && !c.called {
+		c.client.lastCall, c.called = c.Now(), true
+	}
+	return elapsed
+}
+
+// returnCounter counts the requests that change an invisible time, and fails them.
+type returnCounter struct {
+	noBrokers
+	returns atomic.Int32
+}
+
+func (b *returnCounter) Handle(_ context.Context, _ string, _ remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
+	if req.Code == protocol.ChangeMessageInvisibleTime {
+		b.returns.Add(1)
+	}
+	return nil, remoting.ErrClosed
+}
+
+func TestClientThatReturnsDuringItsExpiryKeepsItsMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock, brokers := &callAfterCheck{Clock: clockwork.NewRealClock()}, new(returnCounter)
+		s, err := New(DefaultConfig(), Deps{Brokers: brokers, Clock: clock})
+		require.NoError(t, err)
+		clock.client = s.register(s.client(t.Context()))
+		popped := protocol.PopReceipt{PopTimeMs: clock.Now().UnixMilli(), InvisibleMs: time.Hour.Milliseconds()}
+		clock.client.hold("handle", &heldMessage{topic: "orders", group: "billing", current: receipt{PopReceipt: popped}})
+		go func() { _ = s.renewLoop(t.Context()) }()
+
+		time.Sleep(clientIdleTimeout)
+		synctest.Wait()
+		require.True(t, clock.called)
+		require.Zero(t, brokers.returns.Load(), "the message is not given back")
+		require.Equal(t, 1, s.clients.count())
+
+		time.Sleep(clientIdleTimeout)
+		synctest.Wait()
+		require.NotZero(t, brokers.returns.Load(), "without a further call, the client expires")
+		require.Zero(t, s.clients.count())
+	})
 }

@@ -99,7 +99,7 @@ func (s *Server) renewLoop(ctx context.Context) error {
 			var running sync.WaitGroup
 			for _, c := range s.clients.all() {
 				if c.isExpired() {
-					running.Go(func() { s.unregister(c) })
+					running.Go(func() { s.unregisterIf(c, c.isExpired) })
 				} else if c.isIdle() && c.holdsAny() {
 					running.Go(func() { c.returnHeld(func(*heldMessage) bool { return c.isIdle() }) }) // it may have just received again
 				} else if s.guard() != nil && c.holdsAny() {
