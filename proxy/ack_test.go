@@ -35,20 +35,22 @@ func (b *unregisteredBroker) Handle(ctx context.Context, broker string, who remo
 
 // Push consumers give up after INVALID_RECEIPT_HANDLE, and the Go simple consumer ignores every status.
 func TestClientsCanRetryAnAckWhileItsBrokerRestarts(t *testing.T) {
-	srv := startChat(t, lightQueues...)
-	brokers := &unregisteredBroker{Brokers: localBroker(srv), reached: true}
-	r := dial(t, serve(t, srv, brokers), "c")
-	r.sync(partialAdd, "a")
-	r.sendLite("a", "m")
-	m := r.receiveLite("m", 1)
-	brokers.down.Store(true)
-	req := &v2.AckMessageRequest{Topic: resource("chat"), Group: resource("agents"), Entries: []*v2.AckMessageEntry{{ReceiptHandle: m.SystemProperties.GetReceiptHandle()}}}
-	resp, err := r.AckMessage(r.ctx(), req)
-	require.NoError(t, err)
-	assert.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, resp.Status.Code)
-	r.language = "GO"
-	_, err = r.AckMessage(r.ctx(), req)
-	require.ErrorContains(t, err, "broker-a")
-	brokers.down.Store(false)
-	r.acknowledge("chat", "agents", m)
+	inBubble(t, func(t *testing.T) {
+		srv := startChat(t, lightQueues...)
+		brokers := &unregisteredBroker{Brokers: localBroker(srv), reached: true}
+		r := dial(t, serve(t, srv, brokers), "c")
+		r.sync(partialAdd, "a")
+		r.sendLite("a", "m")
+		m := r.receiveLite("m", 1)
+		brokers.down.Store(true)
+		req := &v2.AckMessageRequest{Topic: resource("chat"), Group: resource("agents"), Entries: []*v2.AckMessageEntry{{ReceiptHandle: m.SystemProperties.GetReceiptHandle()}}}
+		resp, err := r.AckMessage(r.ctx(), req)
+		require.NoError(t, err)
+		assert.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, resp.Status.Code)
+		r.language = "GO"
+		_, err = r.AckMessage(r.ctx(), req)
+		require.ErrorContains(t, err, "broker-a")
+		brokers.down.Store(false)
+		r.acknowledge("chat", "agents", m)
+	})
 }

@@ -6,7 +6,6 @@ package proxy_test
 
 import (
 	"context"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,12 +13,11 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testkit/bubble"
 	"rocketd/internal/testparts"
 	"rocketd/protocol"
-	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // findsRoute reports whether a route is returned within the 3 s that clients wait for one.
@@ -31,56 +29,59 @@ func (r *rawClient) findsRoute(topic string) bool {
 }
 
 func TestCachedRoutesAreUsedWithoutNameServers(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	var unreachable atomic.Bool
-	var missed atomic.Int32
-	addr := srv.NamesrvAddr()
-	r := dial(t, serve(t, srv, proxy.NewCluster(func() []string {
-		if unreachable.Load() {
-			missed.Add(1)
-			return nil
-		}
-		return []string{addr}
-	}, nil, testparts.Of(srv).Log)), "producer")
-	r.send("orders", "a book")
-	unreachable.Store(true)
-	srv.WaitFor("queries for the topic route and the cluster info", func() bool {
-		queried := missed.Load() >= 2
-		r.send("orders", "a pen")
-		return queried
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		var unreachable atomic.Bool
+		var missed atomic.Int32
+		addr := srv.NamesrvAddr()
+		r := dial(t, serve(t, srv, newCluster(func() []string {
+			if unreachable.Load() {
+				missed.Add(1)
+				return nil
+			}
+			return []string{addr}
+		}, testparts.Of(srv).Log)), "producer")
+		r.send("orders", "a book")
+		unreachable.Store(true)
+		srv.WaitFor("queries for the topic route and the cluster info", func() bool {
+			queried := missed.Load() >= 2
+			r.send("orders", "a pen")
+			return queried
+		})
 	})
 }
 
 func TestStalledNameServerIsSkipped(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	hangs, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = hangs.Close() })
-	names := []string{hangs.Addr().String(), srv.NamesrvAddr()}
-	r := dial(t, serve(t, srv, proxy.NewCluster(func() []string { return names }, nil, testparts.Of(srv).Log)), "producer")
-	srv.WaitFor("the route", func() bool { return r.findsRoute("orders") })
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		hangs, err := bubble.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = hangs.Close() })
+		names := []string{hangs.Addr().String(), srv.NamesrvAddr()}
+		r := dial(t, serve(t, srv, newCluster(func() []string { return names }, testparts.Of(srv).Log)), "producer")
+		srv.WaitFor("the route", func() bool { return r.findsRoute("orders") })
+	})
 }
 
 func TestLocalRoutesAreServedWhileNameServersStall(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetRouteInfoByTopic), Drop: true})
-	r, topic := dial(t, grpctest.Serve(t, srv), "producer"), "orders"
-	srv.WaitFor("a route in response to the first query", func() bool {
-		topic += "s"
-		srv.CreateTopic(topic, 1)
-		return r.findsRoute(topic)
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetRouteInfoByTopic), Drop: true})
+		r, topic := dial(t, serveLocal(t, srv), "producer"), "orders"
+		srv.WaitFor("a route in response to the first query", func() bool {
+			topic += "s"
+			srv.CreateTopic(topic, 1)
+			return r.findsRoute(topic)
+		})
 	})
 }
 
 // Falling back to the default group configuration would deliver an ordered group's messages out of order.
 func TestFailedMetadataQueryDoesNotFallBackToDefaults(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	makeOrderedGroup(t, srv, "billing")
 	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetSubscriptionGroupConfig), Refuse: int(protocol.SystemBusy)})
@@ -114,11 +115,12 @@ func (b firstHangs) Handle(ctx context.Context, broker string, who remoting.Peer
 }
 
 func TestStalledBrokerDoesNotBlockHeartbeats(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	brokers := firstHangs{twoBrokers{localBroker(srv)}, make(chan struct{})}
-	defer close(brokers.free)
-	defer dial(t, serve(t, srv, brokers), "consumer").listen("orders", "billing")()
-	require.Equal(t, 1, srv.Clients("billing"))
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		brokers := firstHangs{twoBrokers{localBroker(srv)}, make(chan struct{})}
+		defer close(brokers.free)
+		defer dial(t, serve(t, srv, brokers), "consumer").listen("orders", "billing")()
+		require.Equal(t, 1, srv.Clients("billing"))
+	})
 }

@@ -9,16 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // mqadmin consumerStatus -s shows a client's threads, and queryMsgById -i makes it consume a message.
 func TestAdminRequestsAreForwardedToClients(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	for id, endpoint := range map[string]string{"at-broker": grpctest.Serve(t, srv), "at-proxy": serveCluster(t, srv)} {
+	for id, endpoint := range map[string]string{"at-broker": serveLocal(t, srv), "at-proxy": serveCluster(t, srv)} {
 		r := dial(t, endpoint, id)
 		r.send("orders", "a book")
 		stream := r.sendSettings(r.ctx(), "orders", "billing")

@@ -5,6 +5,7 @@ package proxy
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/jonboulle/clockwork"
@@ -30,18 +31,19 @@ func (unlimitedBacklog) CheckOverload() error { return nil }
 func (unlimitedBacklog) Add(int64)            {}
 
 func TestCommandWithoutResponseTimesOut(t *testing.T) {
-	t.Parallel()
-	clock := clockwork.NewFakeClock()
-	stream := &silentStream{sent: make(chan struct{}, 1)}
-	c := &client{server: &Server{Deps: Deps{Clock: clock}}, out: newOutbox(stream, unlimitedBacklog{})}
-	failed := make(chan error, 1)
-	go func() {
-		_, err := c.Call(context.Background(), protocol.NewRequest(protocol.GetConsumerRunningInfo, &protocol.ConsumerRunningInfoHeader{JstackEnable: true}))
-		failed <- err
-	}()
-	<-stream.sent
-	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-	clock.Advance(commandTimeout)
-	require.ErrorIs(t, <-failed, context.DeadlineExceeded)
-	require.Empty(t, c.pending.byNonce)
+	synctest.Test(t, func(t *testing.T) {
+		clock := clockwork.NewFakeClock()
+		stream := &silentStream{sent: make(chan struct{}, 1)}
+		c := &client{server: &Server{Deps: Deps{Clock: clock}}, out: newOutbox(stream, unlimitedBacklog{})}
+		failed := make(chan error, 1)
+		go func() {
+			_, err := c.Call(context.Background(), protocol.NewRequest(protocol.GetConsumerRunningInfo, &protocol.ConsumerRunningInfoHeader{JstackEnable: true}))
+			failed <- err
+		}()
+		<-stream.sent
+		synctest.Wait()
+		clock.Advance(commandTimeout)
+		require.ErrorIs(t, <-failed, context.DeadlineExceeded)
+		require.Empty(t, c.pending.byNonce)
+	})
 }

@@ -9,17 +9,14 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
-
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // The born timestamp is the producer's, not the time at which the server received the message.
 func TestBornTimestampIsPreserved(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "client")
+	r := dial(t, serveLocal(t, srv), "client")
 	born := time.Date(2024, 2, 29, 12, 0, 0, 5e6, time.UTC)
 	resp, err := r.SendMessage(r.ctx(), &v2.SendMessageRequest{Messages: []*v2.Message{{Topic: resource("orders"), Body: []byte("a book"),
 		SystemProperties: &v2.SystemProperties{MessageId: "01A", MessageType: v2.MessageType_NORMAL, BornTimestamp: timestamppb.New(born)},

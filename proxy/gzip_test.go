@@ -24,14 +24,13 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // RocketMQ 4 producers compress with zlib, LZ4 or zstd, but the Node.js client and others can only read gzip.
 func TestCompressedBodiesAreConvertedToGzip(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
-	endpoint := grpctest.Serve(t, srv)
+	srv := startServers(t)
+	endpoint := serveLocal(t, srv)
 	for name, compressor := range map[string]func(w io.Writer) io.WriteCloser{
 		"gzip": func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) },
 		"zlib": func(w io.Writer) io.WriteCloser { return zlib.NewWriter(w) },
@@ -75,13 +74,13 @@ func compressed(topic string, body []byte) *protocol.Command {
 // delivery.
 func TestCorruptCompressedBodyIsDeliveredAsIs(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	bodies := []string{"a book", "\x1f\x8b", "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xffa book", "\x78\x9ca book", "\x04\x22\x4d\x18a book", "\x28\xb5\x2f\xfda book"}
 	for _, body := range bodies {
 		deliver(t, srv, compressed("orders", []byte(body)))
 	}
-	got := dial(t, grpctest.Serve(t, srv), "node").receive("orders", "billing")
+	got := dial(t, serveLocal(t, srv), "node").receive("orders", "billing")
 	require.Len(t, got, len(bodies))
 	for i, m := range got {
 		require.Equal(t, bodies[i], string(m.Body))
@@ -100,14 +99,14 @@ func deliver(t *testing.T, srv *rmqtest.Server, req *protocol.Command) {
 // Remoting clients can send properties that are not UTF-8, which gRPC cannot carry.
 func TestInvalidUTF8InPropertiesIsReplaced(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: "old", Topic: "orders",
 		Properties: message.EncodeProperties(map[string]string{"city": "M\xfcnchen", message.PropKeys: "\xfc"})})
 	req.Body = []byte("a book")
 	deliver(t, srv, req)
 
-	got := dial(t, grpctest.Serve(t, srv), "new").receive("orders", "billing")
+	got := dial(t, serveLocal(t, srv), "new").receive("orders", "billing")
 	require.Len(t, got, 1)
 	require.Equal(t, "M\ufffdnchen", got[0].UserProperties["city"])
 }
@@ -122,18 +121,19 @@ func zstdOnly(t *testing.T, mib int) []byte {
 }
 
 func TestBodiesThatGrowAsGzip(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
-	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "small", grpc.WithInitialWindowSize(16<<20), grpc.WithInitialConnWindowSize(16<<20))
-	deliver(t, srv, compressed("orders", zstdOnly(t, 5)))
-	require.Empty(t, r.receive("orders", "billing"), "the client takes 4 MiB")
-	srv.WaitFor("another invisible time", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) >= 3 })
-	srv.Advance(5 * time.Second)
-	large := dial(t, r.conn.Target(), "large", grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
-	require.EqualValues(t, 2, large.receive("orders", "billing")[0].SystemProperties.GetDeliveryAttempt(), "otherwise it would be redelivered forever")
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.StoppedClock())
+		srv.CreateTopic("orders", 1)
+		r := dial(t, serveLocal(t, srv), "small", grpc.WithInitialWindowSize(16<<20), grpc.WithInitialConnWindowSize(16<<20))
+		deliver(t, srv, compressed("orders", zstdOnly(t, 5)))
+		require.Empty(t, r.receive("orders", "billing"), "the client takes 4 MiB")
+		srv.WaitFor("another invisible time", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) >= 3 })
+		advance(srv, 5*time.Second)
+		large := dial(t, r.conn.Target(), "large", grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
+		require.EqualValues(t, 2, large.receive("orders", "billing")[0].SystemProperties.GetDeliveryAttempt(), "otherwise it would be redelivered forever")
 
-	huge := zstdOnly(t, 17)
-	deliver(t, srv, compressed("orders", huge))
-	require.True(t, bytes.Equal(huge, large.receive("orders", "billing")[0].Body), "it stays as it is")
+		huge := zstdOnly(t, 17)
+		deliver(t, srv, compressed("orders", huge))
+		require.True(t, bytes.Equal(huge, large.receive("orders", "billing")[0].Body), "it stays as it is")
+	})
 }

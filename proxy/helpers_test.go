@@ -8,11 +8,14 @@ import (
 	"context"
 	"flag"
 	"net"
+	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -20,22 +23,50 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"rocketd/internal/testkit/bubble"
 	"rocketd/internal/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
 )
 
-// TestMain raises the default parallelism, because these tests mostly wait for timers and use little CPU time.
+// TestMain raises the default parallelism, because the tests on real sockets mostly wait and use little CPU time.
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "8") // the command line is parsed later and takes precedence
+	if os.Getenv("RAPID_SEED") == "" {
+		_ = flag.Set("rapid.seed", "1") // the default of bin/test
+	}
 	m.Run()
 }
 
-// skipIfShort skips a test that waits for a long timeout on the real clock.
-func skipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a timeout of 10 s or more")
+// inBubble runs a parallel test in virtual time. All helpers then use the in-memory network.
+func inBubble(t *testing.T, test func(t *testing.T)) {
+	t.Parallel()
+	bubble.Test(t, test)
+}
+
+func startServers(t testing.TB, options ...rmqtest.Option) *rmqtest.Server {
+	if !bubble.Active() {
+		return rmqtest.Start(t, options...)
 	}
+	return testparts.StartOn(t, testparts.Network{Listen: bubble.Listen, Dial: bubble.Dial}, options).(*rmqtest.Server)
+}
+
+// advance moves the clock of the Broker and the Proxies in one step, while they are idle, and returns when they have done
+// all the work that became due. It needs a bubble, whose own time governs only deadlines, keepalives and caches.
+func advance(srv *rmqtest.Server, d time.Duration) {
+	synctest.Wait()
+	testparts.Of(srv).Clock.(interface{ Advance(time.Duration) }).Advance(d)
+	synctest.Wait() // srv.Advance fires timers early, which must not interrupt a renewal
+	srv.Advance(0)
+	synctest.Wait()
+}
+
+// serveLocal starts a Proxy in local mode, with the settings of grpctest.Serve.
+func serveLocal(t *testing.T, srv *rmqtest.Server) (endpoint string) {
+	cfg, broker := proxy.DefaultConfig(), testparts.Of(srv).Broker
+	cfg.EnableTopicMessageTypeCheck, cfg.Door = false, broker.Config().Door
+	endpoint, _ = runProxy(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: broker.Guard}, cfg)
+	return endpoint
 }
 
 // serveCluster starts a Proxy in cluster mode, like mqproxy.
@@ -54,15 +85,30 @@ func serveWith(t *testing.T, srv *rmqtest.Server, brokers proxy.Brokers, cfg pro
 
 func localBroker(srv *rmqtest.Server) proxy.Brokers {
 	parts := testparts.Of(srv)
-	return proxy.Own(parts.Broker, nil, parts.Log)
+	brokers := proxy.Own(parts.Broker, nil, parts.Log)
+	brokers.(interface {
+		SetDial(func(ctx context.Context, network, addr string) (net.Conn, error))
+	}).SetDial(bubble.Dial)
+	return brokers
+}
+
+func newCluster(nameServers func() []string, log zerolog.Logger) *proxy.Cluster {
+	cluster := proxy.NewCluster(nameServers, nil, log)
+	cluster.Dial = bubble.Dial
+	return cluster
 }
 
 func serveUntil(t *testing.T, srv *rmqtest.Server, brokers proxy.Brokers, cfg proxy.Config) (endpoint string, stop func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return runProxy(t, srv, proxy.Deps{Brokers: brokers}, cfg)
+}
+
+func runProxy(t testing.TB, srv *rmqtest.Server, deps proxy.Deps, cfg proxy.Config) (endpoint string, stop func()) {
+	l, err := bubble.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	cfg.GrpcServerPort = int32(l.Addr().(*net.TCPAddr).Port)
 	parts := testparts.Of(srv)
-	server, err := proxy.New(cfg, proxy.Deps{Brokers: brokers, Clock: parts.Clock, Log: parts.Log})
+	deps.Clock, deps.Log = parts.Clock, parts.Log
+	server, err := proxy.New(cfg, deps)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -92,7 +138,8 @@ type tester interface {
 }
 
 func dial(t tester, endpoint, id string, options ...grpc.DialOption) *rawClient {
-	conn, err := grpc.NewClient(endpoint, append([]grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}, options...)...)
+	defaults := []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(bubble.DialGRPC)}
+	conn, err := grpc.NewClient(endpoint, append(defaults, options...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	return &rawClient{v2.NewMessagingServiceClient(conn), t, id, conn, "OTHER"}

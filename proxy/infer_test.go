@@ -15,7 +15,6 @@ import (
 	"rocketd/internal/testparts"
 	"rocketd/protocol"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 func adminQuery[T any](t *testing.T, srv *rmqtest.Server, req *protocol.Command) *T {
@@ -32,11 +31,11 @@ func adminQuery[T any](t *testing.T, srv *rmqtest.Server, req *protocol.Command)
 func TestToolsSeeClientsWithoutSettings(t *testing.T) {
 	t.Parallel()
 	for name, serve := range map[string]func(t *testing.T, srv *rmqtest.Server) (endpoint string){
-		"Broker": func(t *testing.T, srv *rmqtest.Server) string { return grpctest.Serve(t, srv) }, "mqproxy": serveCluster,
+		"Broker": serveLocal, "mqproxy": serveCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			srv := rmqtest.Start(t)
+			srv := startServers(t)
 			srv.CreateTopic("orders", 1)
 			seeClientsWithoutSettings(t, srv, serve(t, srv))
 		})
@@ -66,18 +65,19 @@ func seeClientsWithoutSettings(t *testing.T, srv *rmqtest.Server, endpoint strin
 
 // The Python client reopens a broken stream, but sends its settings on it only five minutes later.
 func TestProducerWithoutSettingsGetsTransactionChecks(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.Config("transactionCheckInterval", "100"), rmqtest.Config("transactionTimeOut", "100"))
-	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "producer")
-	sent, err := r.SendMessage(r.ctx(), &v2.SendMessageRequest{Messages: []*v2.Message{{
-		Topic: resource("orders"), Body: []byte("a book"), SystemProperties: &v2.SystemProperties{MessageId: "01A", MessageType: v2.MessageType_TRANSACTION},
-	}}})
-	require.NoError(t, err)
-	require.Equal(t, v2.Code_OK, sent.Status.Code, sent.Status.Message)
-	stream, err := r.Telemetry(r.ctx())
-	require.NoError(t, err)
-	check, err := stream.Recv()
-	require.NoError(t, err)
-	require.Equal(t, "a book", string(check.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody()))
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.Config("transactionCheckInterval", "100"), rmqtest.Config("transactionTimeOut", "100"))
+		srv.CreateTopic("orders", 1)
+		r := dial(t, serveLocal(t, srv), "producer")
+		sent, err := r.SendMessage(r.ctx(), &v2.SendMessageRequest{Messages: []*v2.Message{{
+			Topic: resource("orders"), Body: []byte("a book"), SystemProperties: &v2.SystemProperties{MessageId: "01A", MessageType: v2.MessageType_TRANSACTION},
+		}}})
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_OK, sent.Status.Code, sent.Status.Message)
+		stream, err := r.Telemetry(r.ctx())
+		require.NoError(t, err)
+		check, err := stream.Recv()
+		require.NoError(t, err)
+		require.Equal(t, "a book", string(check.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody()))
+	})
 }

@@ -39,58 +39,62 @@ func (r *rawClient) invoke(ctx context.Context, method protoreflect.MethodDescri
 
 // The methods come from the service descriptor, so a new method or handler is covered automatically.
 func TestEveryMethodRejectsUnauthenticatedCalls(t *testing.T) {
-	_, endpoint := securedShop(t)
-	r, withoutID := dial(t, endpoint, "client"), dial(t, endpoint, "")
-	methods := v2.File_apache_rocketmq_v2_service_proto.Services().ByName("MessagingService").Methods()
-	var implemented int
-	for i := range methods.Len() {
-		method := methods.Get(i)
-		// The Proxy's own permission check would reject most empty requests too, so a Super user makes this call.
-		_, authenticatedErr := r.invoke(signedBy(r.ctx(), "root", "pw"), method)
-		if status.Code(authenticatedErr) != codes.Unimplemented {
-			implemented++
-		}
-		for _, c := range []struct {
-			ctx  context.Context
-			code v2.Code
-			text string
-		}{
-			{r.ctx(), v2.Code_UNAUTHORIZED, "username cannot be null."},
-			{signedBy(r.ctx(), "root", "guessed"), v2.Code_UNAUTHORIZED, "check signature failed."},
-			{signedBy(withoutID.ctx(), "root", "pw"), v2.Code_CLIENT_ID_REQUIRED, "client id cannot be empty"},
-			{withoutID.ctx(), v2.Code_CLIENT_ID_REQUIRED, "client id cannot be empty"},
-		} {
-			got, err := r.invoke(c.ctx, method)
-			if status.Code(authenticatedErr) == codes.Unimplemented {
-				require.EqualError(t, err, authenticatedErr.Error())
-				continue
+	inBubble(t, func(t *testing.T) {
+		_, endpoint := securedShop(t)
+		r, withoutID := dial(t, endpoint, "client"), dial(t, endpoint, "")
+		methods := v2.File_apache_rocketmq_v2_service_proto.Services().ByName("MessagingService").Methods()
+		var implemented int
+		for i := range methods.Len() {
+			method := methods.Get(i)
+			// The Proxy's own permission check would reject most empty requests too, so a Super user makes this call.
+			_, authenticatedErr := r.invoke(signedBy(r.ctx(), "root", "pw"), method)
+			if status.Code(authenticatedErr) != codes.Unimplemented {
+				implemented++
 			}
-			require.ErrorIs(t, err, io.EOF, method.Name())
-			require.Equal(t, c.code, got.GetCode(), method.Name())
-			require.Equal(t, c.text, got.GetMessage(), method.Name())
+			for _, c := range []struct {
+				ctx  context.Context
+				code v2.Code
+				text string
+			}{
+				{r.ctx(), v2.Code_UNAUTHORIZED, "username cannot be null."},
+				{signedBy(r.ctx(), "root", "guessed"), v2.Code_UNAUTHORIZED, "check signature failed."},
+				{signedBy(withoutID.ctx(), "root", "pw"), v2.Code_CLIENT_ID_REQUIRED, "client id cannot be empty"},
+				{withoutID.ctx(), v2.Code_CLIENT_ID_REQUIRED, "client id cannot be empty"},
+			} {
+				got, err := r.invoke(c.ctx, method)
+				if status.Code(authenticatedErr) == codes.Unimplemented {
+					require.EqualError(t, err, authenticatedErr.Error())
+					continue
+				}
+				require.ErrorIs(t, err, io.EOF, method.Name())
+				require.Equal(t, c.code, got.GetCode(), method.Name())
+				require.Equal(t, c.text, got.GetMessage(), method.Name())
+			}
 		}
-	}
-	require.Equal(t, 13, implemented)
+		require.Equal(t, 13, implemented)
+	})
 }
 
 func TestRejectionsKeepTheShapeOfTheirResponse(t *testing.T) {
-	_, endpoint := securedShop(t)
-	r := dial(t, endpoint, "anonymous")
-	changed, err := r.ChangeInvisibleDuration(r.ctx(), &v2.ChangeInvisibleDurationRequest{ReceiptHandle: "handle"})
-	require.NoError(t, err)
-	require.Equal(t, "handle", changed.GetReceiptHandle(), "clients replace their receipt with this one")
+	inBubble(t, func(t *testing.T) {
+		_, endpoint := securedShop(t)
+		r := dial(t, endpoint, "anonymous")
+		changed, err := r.ChangeInvisibleDuration(r.ctx(), &v2.ChangeInvisibleDurationRequest{ReceiptHandle: "handle"})
+		require.NoError(t, err)
+		require.Equal(t, "handle", changed.GetReceiptHandle(), "clients replace their receipt with this one")
 
-	stream := r.poll(r.ctx(), "orders", "billing")
-	first, err := stream.Recv()
-	require.NoError(t, err)
-	require.Equal(t, v2.Code_UNAUTHORIZED, first.GetStatus().GetCode())
-	last, err := stream.Recv()
-	require.NoError(t, err)
-	require.NotNil(t, last.GetDeliveryTimestamp())
+		stream := r.poll(r.ctx(), "orders", "billing")
+		first, err := stream.Recv()
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_UNAUTHORIZED, first.GetStatus().GetCode())
+		last, err := stream.Recv()
+		require.NoError(t, err)
+		require.NotNil(t, last.GetDeliveryTimestamp())
 
-	telemetry, err := r.Telemetry(r.ctx())
-	require.NoError(t, err)
-	rejection, err := telemetry.Recv()
-	require.NoError(t, err)
-	require.Equal(t, v2.Code_UNAUTHORIZED, rejection.GetStatus().GetCode(), "before the client has sent anything")
+		telemetry, err := r.Telemetry(r.ctx())
+		require.NoError(t, err)
+		rejection, err := telemetry.Recv()
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_UNAUTHORIZED, rejection.GetStatus().GetCode(), "before the client has sent anything")
+	})
 }

@@ -14,7 +14,7 @@ import (
 
 func TestMixedTopicAcceptsAllMessageTypes(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.Config("enableMixedMessageType", "true"))
+	srv := startServers(t, rmqtest.Config("enableMixedMessageType", "true"))
 	call := func(req *protocol.Command) int32 {
 		response, err := testparts.Of(srv).Broker.Handle(t.Context(), nil, req)
 		require.NoError(t, err)

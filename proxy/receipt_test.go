@@ -9,17 +9,15 @@ import (
 
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // A program that forwards popped messages in a batch stores them with their old POP_CK property.
 func TestAProducersPopReceiptDoesNotBlockAnOrderedQueue(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	makeOrderedGroup(t, srv, "billing")
-	r := dial(t, grpctest.Serve(t, srv), "consumer")
+	r := dial(t, serveLocal(t, srv), "consumer")
 	for _, receipt := range []string{"not a receipt", "7 1700000000000 60000 3 0 broker-b 5 7", ""} {
 		req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{
 			ProducerGroup: "forwarder", Topic: "orders", DefaultTopic: message.DefaultTopic, DefaultTopicQueueNums: 1, Batch: true,

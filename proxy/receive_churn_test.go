@@ -6,15 +6,17 @@
 package proxy_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"rocketd/internal/testparts"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/proxy"
@@ -29,30 +31,64 @@ const (
 	maxProcessing = 40 * time.Second
 )
 
+// Each run has new servers, which are idle before each action, so that the machine's speed does not affect it.
 func TestConsumerChurn(t *testing.T) {
+	inBothOrders(t, func(t *testing.T, ordered bool) {
+		rapid.Check(t, func(rt *rapid.T) {
+			rapid.SyncTest(rt, func(rt *rapid.T) {
+				rt.Cleanup(bubble.Drain)
+				srv, endpoint := serveChurn(oneRun{t, rt})
+				c := &churn{rt: rt, srv: srv, endpoint: endpoint, ordered: ordered, topic: "topic", group: "group"}
+				c.run(oneRun{t, rt})
+			})
+		})
+	})
+}
+
+// Here the servers' background work overlaps with the next actions, so a seed may not repeat a failure.
+func TestConsumerChurnInRealTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("depends on the machine's timing; TestConsumerChurn runs the same model in virtual time")
+	}
+	inBothOrders(t, func(t *testing.T, ordered bool) {
+		srv, endpoint := serveChurn(t)
+		runs := 0
+		rapid.Check(t, func(rt *rapid.T) {
+			runs++
+			c := &churn{rt: rt, srv: srv, endpoint: endpoint, ordered: ordered, topic: fmt.Sprint("topic", runs), group: fmt.Sprint("group", runs)}
+			c.run(t)
+		})
+	})
+}
+
+func inBothOrders(t *testing.T, test func(t *testing.T, ordered bool)) {
 	t.Parallel()
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ordered=%v", ordered), func(t *testing.T) {
 			t.Parallel()
-			srv := rmqtest.Start(t, rmqtest.StoppedClock())
-			cfg, parts := proxy.DefaultConfig(), testparts.Of(srv)
-			cfg.MinPollMs, cfg.MaxPollMs, cfg.EnableTopicMessageTypeCheck = 0, 0, false
-			endpoint, runs := serveWith(t, srv, proxy.Own(parts.Broker, nil, parts.Log), cfg), 0
-			rapid.Check(t, func(rt *rapid.T) {
-				runs++
-				c := &churn{rt: rt, srv: srv, endpoint: endpoint, ordered: ordered,
-					topic: fmt.Sprint("topic", runs), group: fmt.Sprint("group", runs), known: map[string]*messageState{}}
-				srv.CreateTopic(c.topic, churnQueues)
-				if ordered {
-					makeOrderedGroup(t, srv, c.group)
-				}
-				c.producer, c.oldProducer = dial(rt, endpoint, "producer"), newRemotingConsumer(rt, srv.BrokerAddr(), "producer", c.topic, "producers", false)
-				c.join("simple")
-				rt.Repeat(c.actions())
-				c.finish()
-			})
+			test(t, ordered)
 		})
 	}
+}
+
+// oneRun ties servers to one run of a property test: they stop when it ends, and their errors fail it.
+type oneRun struct {
+	testing.TB
+	rt *rapid.T
+}
+
+func (r oneRun) Context() context.Context          { return r.rt.Context() }
+func (r oneRun) Cleanup(end func())                { r.rt.Cleanup(end) }
+func (r oneRun) Errorf(format string, args ...any) { r.rt.Errorf(format, args...) }
+func (r oneRun) Fatalf(format string, args ...any) { r.rt.Fatalf(format, args...) }
+func (r oneRun) FailNow()                          { r.rt.FailNow() }
+
+func serveChurn(t testing.TB) (srv *rmqtest.Server, endpoint string) {
+	srv = startServers(t, rmqtest.StoppedClock(), rmqtest.Config("maxMessageSize", "4096")) // a small commit log starts sooner
+	cfg := proxy.DefaultConfig()
+	cfg.MinPollMs, cfg.MaxPollMs, cfg.EnableTopicMessageTypeCheck = 0, 0, false
+	endpoint, _ = runProxy(t, srv, proxy.Deps{Brokers: localBroker(srv)}, cfg)
+	return srv, endpoint
 }
 
 // churn is the model of the consumer group.
@@ -90,6 +126,23 @@ type messageState struct {
 	messageGroup, number int
 	acked                bool
 	holder               *member // no other member may receive the message
+}
+
+func (c *churn) run(t testing.TB) {
+	c.known = map[string]*messageState{}
+	c.srv.CreateTopic(c.topic, churnQueues)
+	if c.ordered {
+		makeOrderedGroup(t, c.srv, c.group)
+	}
+	c.producer = dial(c.rt, c.endpoint, "producer")
+	c.oldProducer = newRemotingConsumer(c.rt, c.srv.BrokerAddr(), "producer", c.topic, "producers", false)
+	c.join("simple")
+	actions := c.actions()
+	if bubble.Active() {
+		actions[""] = func(*rapid.T) { synctest.Wait() } // rapid calls it between actions
+	}
+	c.rt.Repeat(actions)
+	c.finish()
 }
 
 func (c *churn) actions() map[string]func(*rapid.T) {
@@ -209,7 +262,11 @@ func (c *churn) advance(d time.Duration) {
 		}
 		c.acknowledge(m, done)
 	}
-	c.srv.Advance(d)
+	if bubble.Active() {
+		advance(c.srv, d)
+	} else {
+		c.srv.Advance(d)
+	}
 }
 
 // finish consumes all remaining messages with one last member.

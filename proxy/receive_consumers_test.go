@@ -7,7 +7,6 @@ package proxy_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -81,7 +81,7 @@ type remotingConsumer struct {
 }
 
 func newRemotingConsumer(t tester, addr, id, topic, group string, ordered bool) *remotingConsumer {
-	c := &remotingConsumer{t, remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext), addr, id, topic, group, ordered}
+	c := &remotingConsumer{t, remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), bubble.Dial), addr, id, topic, group, ordered}
 	t.Cleanup(func() { _ = c.conn.Close() })
 	beat := protocol.NewRequest[protocol.Empty](protocol.HeartBeat, nil)
 	var err error

@@ -12,38 +12,38 @@ import (
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // A dead letter has exhausted its retries, which must not count against the consumer group that reads the DLQ.
 func TestDeadLettersCanBeReceived(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
-	srv.CreateTopic("orders", 1)
-	for _, group := range []string{"billing", "repair"} {
-		makeGroup(t, srv, group, func(g *protocol.GroupConfig) { g.RetryMaxTimes = 0 })
-	}
-	r := dial(t, grpctest.Serve(t, srv), "forgetful")
-	r.send("orders", "a book")
-	require.Len(t, r.take("orders", "billing"), 1)
-	srv.Advance(2 * time.Minute)
-	testkit.Eventually(t, func() bool {
-		require.Empty(t, r.take("orders", "billing"))
-		return len(srv.Messages("%DLQ%billing")) == 1
-	}, "the dead letter")
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.StoppedClock())
+		srv.CreateTopic("orders", 1)
+		for _, group := range []string{"billing", "repair"} {
+			makeGroup(t, srv, group, func(g *protocol.GroupConfig) { g.RetryMaxTimes = 0 })
+		}
+		r := dial(t, serveLocal(t, srv), "forgetful")
+		r.send("orders", "a book")
+		require.Len(t, r.take("orders", "billing"), 1)
+		advance(srv, 2*time.Minute)
+		testkit.Eventually(t, func() bool {
+			require.Empty(t, r.take("orders", "billing"))
+			return len(srv.Messages("%DLQ%billing")) == 1
+		}, "the dead letter")
 
-	got := r.take("%DLQ%billing", "repair")
-	require.Len(t, got, 1)
-	require.Equal(t, "a book", string(got[0].GetBody()))
-	require.Empty(t, srv.Messages("%DLQ%repair"))
+		got := r.take("%DLQ%billing", "repair")
+		require.Len(t, got, 1)
+		require.Equal(t, "a book", string(got[0].GetBody()))
+		require.Empty(t, srv.Messages("%DLQ%repair"))
+	})
 }
 
 // The Broker withholds this error from the Go remoting client only.
 func TestGoClientLearnsThatItsDeadLetterWasRejected(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
+	srv := startServers(t, rmqtest.StoppedClock())
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "fails")
+	r := dial(t, serveLocal(t, srv), "fails")
 	r.language = "GOLANG"
 	r.send("orders", "a book")
 	got := r.take("orders", "billing")

@@ -21,16 +21,15 @@ import (
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // makeOrderedGroup creates an ordered consumer group.
-func makeOrderedGroup(t *testing.T, srv *rmqtest.Server, group string) {
+func makeOrderedGroup(t testing.TB, srv *rmqtest.Server, group string) {
 	t.Helper()
 	makeGroup(t, srv, group, func(g *protocol.GroupConfig) { g.ConsumeMessageOrderly = true })
 }
 
-func makeGroup(t *testing.T, srv *rmqtest.Server, group string, change func(g *protocol.GroupConfig)) {
+func makeGroup(t testing.TB, srv *rmqtest.Server, group string, change func(g *protocol.GroupConfig)) {
 	t.Helper()
 	config := protocol.NewGroupConfig(group)
 	change(config)
@@ -65,13 +64,13 @@ func (r *rawClient) sendOrdered(topic, messageGroup string, bodies ...string) {
 func TestQueuesDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	const messages = 5
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 4)
 	makeOrderedGroup(t, srv, "billing")
-	cfg, parts := proxy.DefaultConfig(), testparts.Of(srv)
+	cfg := proxy.DefaultConfig()
 	cfg.MinPollMs, cfg.MaxPollMs = 100, 1000 // the client's shutdown waits for its last poll
 	cfg.EnableTopicMessageTypeCheck = false
-	endpoint := serveWith(t, srv, proxy.Own(parts.Broker, nil, parts.Log), cfg)
+	endpoint := serveWith(t, srv, localBroker(srv), cfg)
 	r := dial(t, endpoint, "producer")
 	for i := range messages { // "ga" and "gb" map to different queues
 		r.sendOrdered("orders", "ga", fmt.Sprint("slow ", i))
@@ -120,10 +119,10 @@ func (r *rawClient) receiveAt(queue int32, attemptID string) (bodies []string) {
 // Python's client 5.1.1 has open calls for only a few of its queues.
 func TestAnOrderedReceiveIsServedFromAnyOneQueue(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 4)
 	makeOrderedGroup(t, srv, "billing")
-	r := dial(t, grpctest.Serve(t, srv), "consumer")
+	r := dial(t, serveLocal(t, srv), "consumer")
 	r.sendOrdered("orders", "ga", "a1", "a2") // queue 2
 	r.sendOrdered("orders", "gb", "b1", "b2") // queue 1
 	first := r.receiveAt(0, "first")
@@ -146,49 +145,51 @@ func killWithOpenReceives(srv *rmqtest.Server, r *rawClient, brokers *watched, c
 }
 
 func TestPopsOfDeadClientDoNotCountAsAttempts(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	makeGroup(t, srv, "billing", func(g *protocol.GroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 1 })
-	brokers := &watched{Brokers: clusterOf(srv)}
-	endpoint := serve(t, srv, brokers)
-	killWithOpenReceives(srv, dial(t, endpoint, "killed"), brokers, 3)
-	next := dial(t, endpoint, "next")
-	next.send("orders", "a book")
-	srv.WaitFor("each pop to take the message", func() bool { return brokers.pops.Load() == 0 })
-	got := next.receive("orders", "billing")
-	require.Len(t, got, 1)
-	require.EqualValues(t, 1, got[0].SystemProperties.GetDeliveryAttempt())
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeGroup(t, srv, "billing", func(g *protocol.GroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 1 })
+		brokers := &watched{Brokers: clusterOf(srv)}
+		endpoint := serve(t, srv, brokers)
+		killWithOpenReceives(srv, dial(t, endpoint, "killed"), brokers, 3)
+		next := dial(t, endpoint, "next")
+		next.send("orders", "a book")
+		srv.WaitFor("each pop to take the message", func() bool { return brokers.pops.Load() == 0 })
+		got := next.receive("orders", "billing")
+		require.Len(t, got, 1)
+		require.EqualValues(t, 1, got[0].SystemProperties.GetDeliveryAttempt())
+	})
 }
 
 // A message that is out of attempts must not block its queue because the pop that finds it belongs to a dead client.
 func TestThePopOfADeadClientMovesADeadLetter(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	makeGroup(t, srv, "billing", func(g *protocol.GroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 0 })
-	brokers := &watched{Brokers: clusterOf(srv)}
-	endpoint := serve(t, srv, brokers)
-	r := dial(t, endpoint, "fails")
-	r.send("orders", "a book")
-	got := r.take("orders", "billing")
-	require.Len(t, got, 1)
-	killWithOpenReceives(srv, dial(t, endpoint, "killed"), brokers, 1)
-	response, err := r.ChangeInvisibleDuration(r.ctx(), &v2.ChangeInvisibleDurationRequest{Topic: resource("orders"), Group: resource("billing"),
-		ReceiptHandle: got[0].SystemProperties.GetReceiptHandle(), InvisibleDuration: durationpb.New(0)})
-	require.NoError(t, err)
-	require.Equal(t, v2.Code_OK, response.Status.Code, response.Status.Message)
-	srv.WaitFor("the dead letter", func() bool { return len(srv.Messages("%DLQ%billing")) == 1 && srv.InFlight("billing") == 0 })
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeGroup(t, srv, "billing", func(g *protocol.GroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = true, 0 })
+		brokers := &watched{Brokers: clusterOf(srv)}
+		endpoint := serve(t, srv, brokers)
+		r := dial(t, endpoint, "fails")
+		r.send("orders", "a book")
+		got := r.take("orders", "billing")
+		require.Len(t, got, 1)
+		killWithOpenReceives(srv, dial(t, endpoint, "killed"), brokers, 1)
+		response, err := r.ChangeInvisibleDuration(r.ctx(), &v2.ChangeInvisibleDurationRequest{Topic: resource("orders"), Group: resource("billing"),
+			ReceiptHandle: got[0].SystemProperties.GetReceiptHandle(), InvisibleDuration: durationpb.New(0)})
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_OK, response.Status.Code, response.Status.Message)
+		srv.WaitFor("the dead letter", func() bool { return len(srv.Messages("%DLQ%billing")) == 1 && srv.InFlight("billing") == 0 })
+	})
 }
 
 // The Rust client sends several messages per request. A single consumer gets them in order even if its group is not
 // ordered.
 func TestMessagesOfOneRequestKeepTheirOrder(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 4)
 	makeOrderedGroup(t, srv, "billing")
-	endpoint := grpctest.Serve(t, srv)
+	endpoint := serveLocal(t, srv)
 	var sent []string
 	for i := range 20 {
 		sent = append(sent, fmt.Sprint(i))
@@ -209,10 +210,10 @@ func TestMessagesOfOneRequestKeepTheirOrder(t *testing.T) {
 
 func TestNoMessageOvertakesRejectedMessage(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	srv.Inject(rmqtest.Fault{On: rmqtest.Sends, Times: 1, Refuse: int(protocol.SystemBusy)})
-	r := dial(t, grpctest.Serve(t, srv), "producer")
+	r := dial(t, serveLocal(t, srv), "producer")
 	resp, err := r.SendMessage(r.ctx(), inOrder("orders", "ga", "first", "second"))
 	require.NoError(t, err)
 	require.Empty(t, srv.Messages("orders"))

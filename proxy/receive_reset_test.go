@@ -8,16 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // mqadmin resetOffsetByTime also affects consumers that are connected.
 func TestOffsetResetRedeliversMessages(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "consumer")
+	r := dial(t, serveLocal(t, srv), "consumer")
 	defer r.listen("orders", "billing")()
 	r.send("orders", "a book")
 	r.send("orders", "a pen")

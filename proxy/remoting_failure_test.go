@@ -70,7 +70,7 @@ func registerSecondBroker(t *testing.T, srv *rmqtest.Server, addr string) {
 
 func TestOnlyReadsAreRelayedToASlave(t *testing.T) {
 	inBothModes(t, func(t *testing.T, srv *rmqtest.Server, addr string, _ func()) {
-		slave := rmqtest.Start(t, rmqtest.Config("brokerName", "broker-b")).BrokerAddr()
+		slave := startServers(t, rmqtest.Config("brokerName", "broker-b")).BrokerAddr()
 		dialRemoting(t, srv.NamesrvAddr(), "", "").expect(protocol.Success, protocol.RegisterBroker,
 			"clusterName=DefaultCluster brokerName=broker-b brokerId=1 compressed=false bodyCrc32=0 haServerAddr="+slave+" brokerAddr="+slave,
 			`{"topicConfigSerializeWrapper":{"dataVersion":{},"topicConfigTable":{"a":{"topicName":"a"},"b":{"topicName":"b"}}}}`)
@@ -99,11 +99,13 @@ func TestFailedOffsetQueryIsNotTakenForAMissingOffset(t *testing.T) {
 }
 
 func TestClientsDoNotMisreadARejectionByTheProxysACL(t *testing.T) {
-	srv, _ := securedShop(t)
-	addr, _ := serveRemoting(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard}, proxy.DefaultConfig())
-	c := dialRemoting(t, addr, "shop", "outdated")
-	assert.Equal(t, "retry", c.readOffset(java498, ""))
-	assert.Nil(t, c.callAs(go212, 200*time.Millisecond, protocol.ConsumerSendMsgBack, "group=billing delayLevel=0 originTopic=orders offset=0"))
+	inBubble(t, func(t *testing.T) {
+		srv, _ := securedShop(t)
+		addr, _ := serveRemoting(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard}, proxy.DefaultConfig())
+		c := dialRemoting(t, addr, "shop", "outdated")
+		assert.Equal(t, "retry", c.readOffset(java498, ""))
+		assert.Nil(t, c.callAs(go212, 200*time.Millisecond, protocol.ConsumerSendMsgBack, "group=billing delayLevel=0 originTopic=orders offset=0"))
+	})
 }
 
 func TestGoClientGetsNoResponseToAFailedMemberQuery(t *testing.T) {
@@ -134,7 +136,7 @@ func TestOrderlyJava4ConsumerResumesAfterAFailedOffsetQuery(t *testing.T) {
 
 func TestConsumerOfALightQueueJoinsAllBrokers(t *testing.T) {
 	inBothModes(t, func(t *testing.T, srv *rmqtest.Server, addr string, _ func()) {
-		second := rmqtest.Start(t, rmqtest.Config("brokerName", "broker-b"))
+		second := startServers(t, rmqtest.Config("brokerName", "broker-b"))
 		registerSecondBroker(t, srv, second.BrokerAddr())
 		c := dialRemoting(t, addr, "", "")
 		srv.WaitFor("the membership on both Brokers", func() bool {
@@ -145,13 +147,15 @@ func TestConsumerOfALightQueueJoinsAllBrokers(t *testing.T) {
 }
 
 func TestRouteForTopicCreationNeedsNoPermission(t *testing.T) {
-	srv, _ := securedShop(t)
-	addr, _ := serveRemoting(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard}, proxy.DefaultConfig())
-	shop := dialRemoting(t, addr, "shop", "pw")
-	shop.expect(protocol.Success, protocol.GetRouteInfoByTopic, "topic=TBW102", "")
-	shop.expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=salaries", "")
-	shop.expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"salaries c=TBW102 d=4", "m")
-	dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=TBW102", "")
+	inBubble(t, func(t *testing.T) {
+		srv, _ := securedShop(t)
+		addr, _ := serveRemoting(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard}, proxy.DefaultConfig())
+		shop := dialRemoting(t, addr, "shop", "pw")
+		shop.expect(protocol.Success, protocol.GetRouteInfoByTopic, "topic=TBW102", "")
+		shop.expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=salaries", "")
+		shop.expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"salaries c=TBW102 d=4", "m")
+		dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=TBW102", "")
+	})
 }
 
 // broker-a has taken over the address of broker-b.

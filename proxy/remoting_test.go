@@ -21,6 +21,7 @@ import (
 
 	"rocketd/certs"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/internal/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
@@ -36,9 +37,9 @@ func serveRemoting(t *testing.T, srv *rmqtest.Server, deps proxy.Deps, cfg proxy
 }
 
 func serveBothPorts(t *testing.T, srv *rmqtest.Server, deps proxy.Deps, cfg proxy.Config, metrics ...prometheus.Registerer) (remotingAddr, grpcAddr string, stop func()) {
-	first, err := net.Listen("tcp", "127.0.0.1:0")
+	first, err := bubble.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	second, err := net.Listen("tcp", "127.0.0.1:0")
+	second, err := bubble.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	cfg.GrpcServerPort, cfg.RemotingListenPort = int32(first.Addr().(*net.TCPAddr).Port), int32(second.Addr().(*net.TCPAddr).Port)
 	deps.Clock, deps.Log = testparts.Of(srv).Clock, testparts.Of(srv).Log
@@ -75,7 +76,7 @@ func dialRemoting(t *testing.T, addr, user, password string) *remotingClient {
 		notified <- struct{}{}
 		return nil, nil
 	})
-	c := &remotingClient{remoting.NewClient(cfg, mux, zerolog.Nop(), nil), t, addr, notified}
+	c := &remotingClient{remoting.NewClient(cfg, mux, zerolog.Nop(), bubble.Dial), t, addr, notified}
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -118,11 +119,12 @@ func inBothModes(t *testing.T, test func(t *testing.T, srv *rmqtest.Server, addr
 		"local": localBroker, "cluster": func(srv *rmqtest.Server) proxy.Brokers { return clusterOf(srv) },
 	} {
 		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			srv := rmqtest.Start(t, options...)
-			srv.CreateTopic("orders", 1)
-			addr, stop := serveRemoting(t, srv, proxy.Deps{Brokers: brokers(srv)}, proxy.DefaultConfig())
-			test(t, srv, addr, stop)
+			inBubble(t, func(t *testing.T) {
+				srv := startServers(t, options...)
+				srv.CreateTopic("orders", 1)
+				addr, stop := serveRemoting(t, srv, proxy.Deps{Brokers: brokers(srv)}, proxy.DefaultConfig())
+				test(t, srv, addr, stop)
+			})
 		})
 	}
 }
@@ -170,28 +172,22 @@ func TestRemotingGroupMembership(t *testing.T) {
 
 func TestRemotingOnewayCommitsKeepTheirOrder(t *testing.T) {
 	inBothModes(t, func(t *testing.T, _ *rmqtest.Server, addr string, _ func()) {
-		const commits, rounds = 5, 4
+		const commits, rounds = 200, 4
 		c := dialRemoting(t, addr, "", "")
 		for i := range commits {
 			c.expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders", fmt.Sprint(i))
 		}
-		// A request waits for earlier ones for one second of real time, so a round that took longer is repeated.
-		for attempt, checked := 0, 0; checked < rounds; attempt++ {
-			require.Less(t, attempt, 100, "too few rounds took less than a second")
-			group := fmt.Sprint("billing", attempt) // the commits of a slow round may still be in progress
+		for round := range rounds {
+			group := fmt.Sprint("billing", round)
 			queue := "topic=orders queueId=0 setZeroIfNotFound=false consumerGroup=" + group
 			c.expect(protocol.Success, protocol.HeartBeat, "", strings.Replace(heartbeatOf("c"), "billing", group, 1))
-			began := time.Now()
 			for i := range commits {
 				require.NoError(t, c.Oneway(t.Context(), addr, remotingtest.Request(protocol.UpdateConsumerOffset, fmt.Sprint(queue, " commitOffset=", i+1), "")))
 			}
 			resp, err := c.try(protocol.QueryConsumerOffset, queue, "")
 			require.NoError(t, err)
-			if time.Since(began) < time.Second {
-				offset, _ := resp.Field("offset")
-				require.Equal(t, fmt.Sprint(commits), offset, resp.Remark)
-				checked++
-			}
+			offset, _ := resp.Field("offset")
+			require.Equal(t, fmt.Sprint(commits), offset, resp.Remark)
 		}
 	})
 }
@@ -248,7 +244,7 @@ func TestRemotingGoClientGetsAResponseToTheSendBackOfADeletedMessage(t *testing.
 		}
 		srv.WaitFor("retention", func() bool {
 			admin.expect(protocol.Success, protocol.DeleteExpiredCommitLog, "", "")
-			srv.Advance(10 * time.Second)
+			advance(srv, 10*time.Second)
 			return log.Marks().Min > 0
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -278,13 +274,13 @@ func TestRemotingBadRequests(t *testing.T) {
 // Proxy in cluster mode.
 func startSecured(t *testing.T) (srv *rmqtest.Server, cluster func(proxy.AccessConfig) proxy.Deps) {
 	const root = `{"accessKey":"root","secretKey":"pw"}`
-	srv = rmqtest.Start(t, rmqtest.Config("authenticationEnabled", "true"), rmqtest.Config("authorizationEnabled", "true"),
+	srv = startServers(t, rmqtest.Config("authenticationEnabled", "true"), rmqtest.Config("authorizationEnabled", "true"),
 		rmqtest.Config("initAuthenticationUser", `{"username":"root","password":"pw"}`))
 	srv.CreateTopic("orders", 1)
 	srv.CreateTopic("salaries", 1)
 	srv.CreateUser("shop", "pw", "Pub Topic:orders")
 	return srv, func(access proxy.AccessConfig) proxy.Deps {
-		brokers := proxy.NewCluster(func() []string { return []string{srv.NamesrvAddr()} }, nil, zerolog.Nop())
+		brokers := newCluster(func() []string { return []string{srv.NamesrvAddr()} }, zerolog.Nop())
 		access.InnerClientCredentials = root
 		accounts, err := brokers.Secure(&access, nil)
 		require.NoError(t, err)
@@ -303,29 +299,30 @@ func TestRemotingRejectionsByACLHaveTheirReason(t *testing.T) {
 		"local": nil, "cluster": {AuthenticationEnabled: true, AuthorizationEnabled: true}, "authentication only": {AuthenticationEnabled: true},
 	} {
 		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			srv, cluster := startSecured(t)
-			broker := testparts.Of(srv).Broker
-			deps := proxy.Deps{Brokers: localBroker(srv), Guard: broker.Guard}
-			if access != nil {
-				deps = cluster(*access)
-			}
-			addr, _ := serveRemoting(t, srv, deps, proxy.DefaultConfig())
-			shop := dialRemoting(t, addr, "shop", "pw")
-			shop.expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"salaries", "m")
-			shop.expect(protocol.NoPermission, protocol.HeartBeat, "", heartbeatOf("c"))
-			dialRemoting(t, addr, "root", "guessed").expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"orders", "m")
-			dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=orders", "")
-			for _, want := range []diagnostics.Denial{
-				{Reason: diagnostics.DeniedNoPolicy, User: "shop", Resource: "Topic:salaries", Actions: "Pub"},
-				{Reason: diagnostics.DeniedNoPolicy, User: "shop", Resource: "Topic:orders", Actions: "Sub"},
-				{Reason: diagnostics.DeniedSignature, User: "root"},
-				{Reason: diagnostics.DeniedAnonymous},
-			} {
-				srv.WaitFor(fmt.Sprint(want), func() bool {
-					return slices.ContainsFunc(broker.Rejections().Report(), func(e diagnostics.Rejection) bool { return e.Denial == want })
-				})
-			}
+			inBubble(t, func(t *testing.T) {
+				srv, cluster := startSecured(t)
+				broker := testparts.Of(srv).Broker
+				deps := proxy.Deps{Brokers: localBroker(srv), Guard: broker.Guard}
+				if access != nil {
+					deps = cluster(*access)
+				}
+				addr, _ := serveRemoting(t, srv, deps, proxy.DefaultConfig())
+				shop := dialRemoting(t, addr, "shop", "pw")
+				shop.expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"salaries", "m")
+				shop.expect(protocol.NoPermission, protocol.HeartBeat, "", heartbeatOf("c"))
+				dialRemoting(t, addr, "root", "guessed").expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"orders", "m")
+				dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=orders", "")
+				for _, want := range []diagnostics.Denial{
+					{Reason: diagnostics.DeniedNoPolicy, User: "shop", Resource: "Topic:salaries", Actions: "Pub"},
+					{Reason: diagnostics.DeniedNoPolicy, User: "shop", Resource: "Topic:orders", Actions: "Sub"},
+					{Reason: diagnostics.DeniedSignature, User: "root"},
+					{Reason: diagnostics.DeniedAnonymous},
+				} {
+					srv.WaitFor(fmt.Sprint(want), func() bool {
+						return slices.ContainsFunc(broker.Rejections().Report(), func(e diagnostics.Rejection) bool { return e.Denial == want })
+					})
+				}
+			})
 		})
 	}
 }
@@ -361,7 +358,7 @@ func TestRemotingClientsAreNotOnTheIPWhitelist(t *testing.T) {
 	home := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(home, "conf"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(home, "conf", "plain_acl.yml"), []byte("globalWhiteRemoteAddresses: [127.0.0.1]\n"), 0o600))
-	srv := rmqtest.Start(t, rmqtest.Config("aclEnable", "true"), rmqtest.Config("rocketmqHome", home), rmqtest.Folder(t.TempDir()))
+	srv := startServers(t, rmqtest.Config("aclEnable", "true"), rmqtest.Config("rocketmqHome", home), rmqtest.Folder(t.TempDir()))
 	srv.CreateTopic("orders", 1)
 	dialRemoting(t, srv.BrokerAddr(), "", "").expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders", "direct")
 	for _, deps := range []proxy.Deps{{Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard}, {Brokers: clusterOf(srv)}} {
@@ -373,7 +370,7 @@ func TestRemotingClientsAreNotOnTheIPWhitelist(t *testing.T) {
 
 func TestRemotingTLSAndConnectionLimit(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	cfg := proxy.DefaultConfig()
 	cfg.TLS = certs.DefaultTLSConfig()
@@ -401,7 +398,7 @@ func TestRemotingTLSAndConnectionLimit(t *testing.T) {
 func TestRemotingResponsesAreDroppedForAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	const polls, size = 100, 1 << 20
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	metrics := prometheus.NewRegistry()
 	addr, _ := serveRemoting(t, srv, proxy.Deps{Brokers: clusterOf(srv)}, proxy.DefaultConfig(), metrics)

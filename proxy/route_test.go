@@ -15,8 +15,6 @@ import (
 	"rocketd/internal/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // route returns the queues of a topic for a client that is configured with these hosts.
@@ -43,7 +41,7 @@ func (b withSlaves) Route(ctx context.Context, topic string, client netip.Addr) 
 
 func TestARouteListsOnlySlavesThatTheClientHasNamed(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	r := dial(t, serve(t, srv, withSlaves{localBroker(srv)}), "producer")
 	hosts := func(requested ...string) (all []string) {
@@ -59,8 +57,8 @@ func TestARouteListsOnlySlavesThatTheClientHasNamed(t *testing.T) {
 
 func TestTheRouteOfAClosedTopicHasQueues(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
-	r := dial(t, grpctest.Serve(t, srv), "client")
+	srv := startServers(t)
+	r := dial(t, serveLocal(t, srv), "client")
 	permit := func(perm int32) (all []v2.Permission) {
 		response, err := testparts.Of(srv).Broker.Handle(t.Context(), nil, protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
 			Topic: "orders", DefaultTopic: "TBW102", ReadQueueNums: 2, WriteQueueNums: 3, Perm: perm, TopicFilterType: protocol.SingleTag,
@@ -84,12 +82,12 @@ func TestTheRouteOfAClosedTopicHasQueues(t *testing.T) {
 
 func TestAProducerOfTwoTopicsUsesAllQueues(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	topics := []string{"orders", "payments"}
 	for _, topic := range topics {
 		srv.CreateTopic(topic, 4)
 	}
-	r := dial(t, grpctest.Serve(t, srv), "producer")
+	r := dial(t, serveLocal(t, srv), "producer")
 	for i := range 8 {
 		r.send(topics[i%2], "a book")
 	}
@@ -104,9 +102,9 @@ func TestAProducerOfTwoTopicsUsesAllQueues(t *testing.T) {
 
 func TestAShortAwaitDurationIsRejectedWithTheLimit(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "consumer")
+	r := dial(t, serveLocal(t, srv), "consumer")
 	ctx, cancel := context.WithTimeout(r.ctx(), 4*time.Second)
 	defer cancel()
 	response, err := r.poll(ctx, "orders", "billing").Recv()

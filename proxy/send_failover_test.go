@@ -9,11 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
-	"rocketd/rmqtest"
 )
 
 // twoBrokers simulates a live Broker and a dead one that is still in the topic route.
@@ -37,10 +35,9 @@ func (b twoBrokers) Handle(ctx context.Context, broker string, who remoting.Peer
 func TestSendsFailOverToLiveBroker(t *testing.T) {
 	t.Parallel()
 	const messages = 20
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 4)
-	parts := testparts.Of(srv)
-	r := dial(t, serve(t, srv, twoBrokers{proxy.Own(parts.Broker, nil, parts.Log)}), "producer")
+	r := dial(t, serve(t, srv, twoBrokers{localBroker(srv)}), "producer")
 	for range messages {
 		r.send("orders", "a book")
 	}

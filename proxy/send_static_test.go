@@ -37,7 +37,7 @@ func TestGRPCClientsUseAStaticTopic(t *testing.T) {
 
 func TestGRPCSendsReachEveryQueueOfAStaticTopic(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	req := remotingtest.Request(protocol.UpdateAndCreateStaticTopic, "topic=orders readQueueNums=2 writeQueueNums=2 perm=6 topicFilterType=SINGLE_TAG", "")
 	callBroker(t, srv, req, queuemap.Mapping{Topic: "orders", BrokerName: "broker-a", TotalQueues: 4,
 		HostedQueues: map[int32][]queuemap.Item{1: queuemap.Whole("broker-a", 0), 3: queuemap.Whole("broker-a", 1)}})

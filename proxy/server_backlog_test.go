@@ -47,7 +47,7 @@ func (b *popCounter) Handle(ctx context.Context, broker string, who remoting.Pee
 }
 
 func serveWithSmallLimit(t *testing.T) (srv *rmqtest.Server, endpoint string, pops *atomic.Int32) {
-	srv = rmqtest.Start(t, rmqtest.StoppedClock())
+	srv = startServers(t, rmqtest.StoppedClock())
 	srv.CreateTopic("orders", 1)
 	cfg := proxy.DefaultConfig()
 	cfg.MaxUnreadBytes = unreadLimit
@@ -75,83 +75,86 @@ func served(t *testing.T, stream v2.MessagingService_ReceiveMessageClient) bool 
 }
 
 func TestSlowConsumerIsThrottledUntilItReads(t *testing.T) {
-	t.Parallel()
-	srv, endpoint, _ := serveWithSmallLimit(t)
-	slow, other := dialSlow(t, endpoint, "slow"), dial(t, endpoint, "other")
-	var waiting []v2.MessagingService_ReceiveMessageClient
-	for {
-		other.send("orders", largeBody)
-		stream := slow.poll(slow.ctx(), "orders", "billing")
-		if !served(t, stream) {
-			break
+	inBubble(t, func(t *testing.T) {
+		srv, endpoint, _ := serveWithSmallLimit(t)
+		slow, other := dialSlow(t, endpoint, "slow"), dial(t, endpoint, "other")
+		var waiting []v2.MessagingService_ReceiveMessageClient
+		for {
+			other.send("orders", largeBody)
+			stream := slow.poll(slow.ctx(), "orders", "billing")
+			if !served(t, stream) {
+				break
+			}
+			waiting = append(waiting, stream)
+			require.LessOrEqual(t, len(waiting)*len(largeBody), unreadLimit/4)
 		}
-		waiting = append(waiting, stream)
-		require.LessOrEqual(t, len(waiting)*len(largeBody), unreadLimit/4)
-	}
-	// The status precedes the encoding of its message, so the limit may have been reached only during the last pop. That
-	// message is then invisible for a second.
-	srv.Advance(5 * time.Second)
-	require.Len(t, other.receive("orders", "billing"), 1, "the message that the slow consumer was denied")
-	for _, stream := range waiting {
-		slow.acknowledge("orders", "billing", slow.all(stream)[0])
-	}
-	for range 2 * len(waiting) { // the reserved memory is released after each response
-		other.send("orders", largeBody)
-		require.Len(t, slow.receive("orders", "billing"), 1)
-	}
+		// The status precedes the encoding of its message, so the limit may have been reached only during the last pop. That
+		// message is then invisible for a second.
+		advance(srv, 5*time.Second)
+		require.Len(t, other.receive("orders", "billing"), 1, "the message that the slow consumer was denied")
+		for _, stream := range waiting {
+			slow.acknowledge("orders", "billing", slow.all(stream)[0])
+		}
+		for range 2 * len(waiting) { // the reserved memory is released after each response
+			other.send("orders", largeBody)
+			require.Len(t, slow.receive("orders", "billing"), 1)
+		}
+	})
 }
 
 // Long polls that started while there was room all get their messages at the same time.
 func TestMessagesOverBacklogLimitAreRedeliveredAsFirstAttempts(t *testing.T) {
-	t.Parallel()
-	srv, endpoint, pops := serveWithSmallLimit(t)
-	slow, other := dialSlow(t, endpoint, "slow"), dial(t, endpoint, "other")
-	polls := map[string]v2.MessagingService_ReceiveMessageClient{}
-	for i := range 12 {
-		group := fmt.Sprint("billing", i)
-		polls[group] = slow.poll(slow.ctx(), "orders", group)
-	}
-	srv.WaitFor("the calls to wait", func() bool { return int(pops.Load()) == len(polls) })
-	other.send("orders", largeBody)
-	var rejected []string
-	for group, stream := range polls {
-		if !served(t, stream) {
-			rejected = append(rejected, group)
+	inBubble(t, func(t *testing.T) {
+		srv, endpoint, pops := serveWithSmallLimit(t)
+		slow, other := dialSlow(t, endpoint, "slow"), dial(t, endpoint, "other")
+		polls := map[string]v2.MessagingService_ReceiveMessageClient{}
+		for i := range 12 {
+			group := fmt.Sprint("billing", i)
+			polls[group] = slow.poll(slow.ctx(), "orders", group)
 		}
-	}
-	require.LessOrEqual(t, (len(polls)-len(rejected))*len(largeBody), unreadLimit/4)
-	srv.Advance(5 * time.Second)
-	for _, group := range rejected {
-		again := other.receive("orders", group)
-		require.Len(t, again, 1)
-		require.EqualValues(t, 1, again[0].SystemProperties.GetDeliveryAttempt())
-	}
+		srv.WaitFor("the calls to wait", func() bool { return int(pops.Load()) == len(polls) })
+		other.send("orders", largeBody)
+		var rejected []string
+		for group, stream := range polls {
+			if !served(t, stream) {
+				rejected = append(rejected, group)
+			}
+		}
+		require.LessOrEqual(t, (len(polls)-len(rejected))*len(largeBody), unreadLimit/4)
+		advance(srv, 5*time.Second)
+		for _, group := range rejected {
+			again := other.receive("orders", group)
+			require.Len(t, again, 1)
+			require.EqualValues(t, 1, again[0].SystemProperties.GetDeliveryAttempt())
+		}
+	})
 }
 
 func TestSlowConsumersShareOneLimitAndAreClosed(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	srv, endpoint, _ := serveWithSmallLimit(t)
-	srv.CreateTopic("notes", 1)
-	other, first := dial(t, endpoint, "other"), dialSlow(t, endpoint, "first")
-	other.send("notes", "a response that is written, but never read")
-	require.True(t, served(t, first.poll(first.ctx(), "notes", "billing0")))
-	body := strings.Repeat("a", 1<<20)
-	other.send("orders", body)
-	for i, slow := 0, first; served(t, slow.poll(slow.ctx(), "orders", fmt.Sprint("billing", i))); i++ {
-		require.LessOrEqual(t, i*len(body), unreadLimit)
-		slow = dialSlow(t, endpoint, fmt.Sprint("slow", i))
-	}
-	other.acknowledge("notes", "reports", other.receive("notes", "reports")[0]) // small responses are still served
+	inBubble(t, func(t *testing.T) {
+		srv, endpoint, _ := serveWithSmallLimit(t)
+		srv.CreateTopic("notes", 1)
+		other, first := dial(t, endpoint, "other"), dialSlow(t, endpoint, "first")
+		other.send("notes", "a response that is written, but never read")
+		require.True(t, served(t, first.poll(first.ctx(), "notes", "billing0")))
+		body := strings.Repeat("a", 1<<20)
+		other.send("orders", body)
+		for i, slow := 0, first; served(t, slow.poll(slow.ctx(), "orders", fmt.Sprint("billing", i))); i++ {
+			require.LessOrEqual(t, i*len(body), unreadLimit)
+			time.Sleep(time.Millisecond) // in virtual time all connections would otherwise have the same lag
+			slow = dialSlow(t, endpoint, fmt.Sprint("slow", i))
+		}
+		other.acknowledge("notes", "reports", other.receive("notes", "reports")[0]) // small responses are still served
 
-	require.True(t, first.conn.WaitForStateChange(first.ctx(), connectivity.Ready), "the connection that has lagged longest is closed")
-	for _, topic := range []string{"orders", "notes"} {
-		srv.WaitFor("its message to be redelivered", func() bool {
-			srv.Advance(time.Second)
-			return len(srv.Messages("%RETRY%billing0_"+topic)) > 0
-		})
-		require.Len(t, other.receive(topic, "billing0"), 1)
-	}
+		require.True(t, first.conn.WaitForStateChange(first.ctx(), connectivity.Ready), "the connection that has lagged longest is closed")
+		for _, topic := range []string{"orders", "notes"} {
+			srv.WaitFor("its message to be redelivered", func() bool {
+				advance(srv, time.Second)
+				return len(srv.Messages("%RETRY%billing0_"+topic)) > 0
+			})
+			require.Len(t, other.receive(topic, "billing0"), 1)
+		}
+	})
 }
 
 // The handler of a unary call returns long before its response is read.

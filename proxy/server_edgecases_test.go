@@ -21,37 +21,37 @@ import (
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 func TestGroupWithUnlimitedRetries(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	makeGroup(t, srv, "billing", func(g *protocol.GroupConfig) { g.RetryMaxTimes = math.MaxInt32 })
-	r := dial(t, grpctest.Serve(t, srv), "patient")
+	r := dial(t, serveLocal(t, srv), "patient")
 	r.send("orders", "a book")
 	require.Len(t, r.take("orders", "billing"), 1)
 }
 
 func TestAcknowledgeWithActualRetryTopic(t *testing.T) {
-	t.Parallel()
-	for second, retry := range map[string]string{"false": "%RETRY%billing_orders", "true": "%RETRY%billing+orders"} {
-		srv := rmqtest.Start(t, rmqtest.StoppedClock(), rmqtest.Config("popResponseReturnActualRetryTopic", "true"), rmqtest.Config("enableRetryTopicV2", second))
-		srv.CreateTopic("orders", 1)
-		r := dial(t, grpctest.Serve(t, srv), "forgetful")
-		r.send("orders", "a book")
-		require.Len(t, r.take("orders", "billing"), 1)
-		srv.Advance(2 * time.Minute)
-		r.acknowledge("orders", "billing", r.take("orders", "billing")[0])
-		srv.Advance(2 * time.Minute)
-		require.Len(t, srv.Messages(retry), 1)
-	}
+	inBubble(t, func(t *testing.T) {
+		for second, retry := range map[string]string{"false": "%RETRY%billing_orders", "true": "%RETRY%billing+orders"} {
+			srv := startServers(t, rmqtest.StoppedClock(), rmqtest.Config("popResponseReturnActualRetryTopic", "true"), rmqtest.Config("enableRetryTopicV2", second))
+			srv.CreateTopic("orders", 1)
+			r := dial(t, serveLocal(t, srv), "forgetful")
+			r.send("orders", "a book")
+			require.Len(t, r.take("orders", "billing"), 1)
+			advance(srv, 2*time.Minute)
+			r.acknowledge("orders", "billing", r.take("orders", "billing")[0])
+			advance(srv, 2*time.Minute)
+			require.Len(t, srv.Messages(retry), 1)
+		}
+	})
 }
 
 func TestMaxMessageSizeZeroIsUnlimited(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	cfg := proxy.DefaultConfig()
 	cfg.MaxMessageSize = 0
@@ -69,9 +69,9 @@ func TestMaxMessageSizeZeroIsUnlimited(t *testing.T) {
 
 func TestCallsThatAreTooLarge(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "greedy")
+	r := dial(t, serveLocal(t, srv), "greedy")
 	_, err := r.SendMessage(r.ctx(), oneMessage("orders", strings.Repeat("a", 6<<20)))
 	require.Equal(t, codes.ResourceExhausted, status.Code(err))
 	sent, err := r.SendMessage(r.ctx(), &v2.SendMessageRequest{Messages: slices.Repeat(oneMessage("orders", "a").Messages, 10_001)})
@@ -90,9 +90,9 @@ func TestCallsThatAreTooLarge(t *testing.T) {
 // Clients retry a call forever unless the status says that its receipt is invalid.
 func TestReceiptsOfAnotherBrokerOrStore(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
+	srv := startServers(t, rmqtest.StoppedClock())
 	srv.CreateTopic("orders", 1)
-	r := dial(t, grpctest.Serve(t, srv), "confused")
+	r := dial(t, serveLocal(t, srv), "confused")
 	r.send("orders", "a book")
 	good := r.take("orders", "billing")[0].SystemProperties.GetReceiptHandle()
 	topic, group := resource("orders"), resource("billing")
@@ -112,9 +112,9 @@ func TestReceiptsOfAnotherBrokerOrStore(t *testing.T) {
 
 func TestKeysWithUnicodeSpacesAreNotSplit(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	r, req, keys := dial(t, grpctest.Serve(t, srv), "client"), oneMessage("orders", "a book"), []string{"a\u3000b", "c\u00a0d"}
+	r, req, keys := dial(t, serveLocal(t, srv), "client"), oneMessage("orders", "a book"), []string{"a\u3000b", "c\u00a0d"}
 	req.Messages[0].SystemProperties.Keys = keys
 	_, err := r.SendMessage(r.ctx(), req)
 	require.NoError(t, err)
@@ -123,7 +123,7 @@ func TestKeysWithUnicodeSpacesAreNotSplit(t *testing.T) {
 
 func TestHealthAndReflection(t *testing.T) {
 	t.Parallel()
-	r := dial(t, grpctest.Serve(t, rmqtest.Start(t)), "probe")
+	r := dial(t, serveLocal(t, startServers(t)), "probe")
 	health, err := grpc_health_v1.NewHealthClient(r.conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
 	require.NoError(t, err)
 	require.Equal(t, grpc_health_v1.HealthCheckResponse_SERVING, health.Status)
@@ -138,22 +138,23 @@ func TestHealthAndReflection(t *testing.T) {
 }
 
 func TestLongPollLimit(t *testing.T) {
-	t.Parallel()
-	for _, limit := range []string{"popPollingSize", "maxPopPollingSize"} {
-		srv := rmqtest.Start(t, rmqtest.StoppedClock(), rmqtest.Config(limit, "1"))
-		srv.CreateTopic("orders", 1)
-		r, statuses := dial(t, grpctest.Serve(t, srv), "many"), make(chan v2.Code, 1)
-		srv.WaitFor("one too many", func() bool {
-			stream := r.poll(r.ctx(), "orders", "billing")
-			go func() {
-				resp, _ := stream.Recv()
-				select {
-				case statuses <- resp.GetStatus().GetCode():
-				default:
-				}
-			}()
-			return len(statuses) > 0
-		})
-		require.Equal(t, v2.Code_TOO_MANY_REQUESTS, <-statuses, limit)
-	}
+	inBubble(t, func(t *testing.T) {
+		for _, limit := range []string{"popPollingSize", "maxPopPollingSize"} {
+			srv := startServers(t, rmqtest.StoppedClock(), rmqtest.Config(limit, "1"))
+			srv.CreateTopic("orders", 1)
+			r, statuses := dial(t, serveLocal(t, srv), "many"), make(chan v2.Code, 1)
+			srv.WaitFor("one too many", func() bool {
+				stream := r.poll(r.ctx(), "orders", "billing")
+				go func() {
+					resp, _ := stream.Recv()
+					select {
+					case statuses <- resp.GetStatus().GetCode():
+					default:
+					}
+				}()
+				return len(statuses) > 0
+			})
+			require.Equal(t, v2.Code_TOO_MANY_REQUESTS, <-statuses, limit)
+		}
+	})
 }

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"rocketd/internal/testkit/bubble"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // halfOpenConn stays open but silently drops its writes once gone is set.
@@ -34,54 +34,54 @@ func (v halfOpenConn) Write(p []byte) (int, error) {
 }
 
 func TestKeepaliveClosesOnlyHalfOpenConnections(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
-	srv.CreateTopic("orders", 1)
-	cfg := proxy.DefaultConfig()
-	cfg.KeepAliveMs = 12_000
-	endpoint := serveWith(t, srv, localBroker(srv), cfg)
-	quiet := dial(t, endpoint, "quiet")
-	defer quiet.listen("orders", "billing")()
-	var vanished atomic.Bool
-	r := dial(t, endpoint, "vanishing", grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		return halfOpenConn{nc, &vanished}, err
-	}))
-	r.send("orders", "a book")
-	defer r.listen("orders", "billing")()
-	require.Len(t, r.receive("orders", "billing"), 1)
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.StoppedClock())
+		srv.CreateTopic("orders", 1)
+		cfg := proxy.DefaultConfig()
+		cfg.KeepAliveMs = 12_000
+		endpoint := serveWith(t, srv, localBroker(srv), cfg)
+		quiet := dial(t, endpoint, "quiet")
+		defer quiet.listen("orders", "billing")()
+		var vanished atomic.Bool
+		r := dial(t, endpoint, "vanishing", grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			nc, err := bubble.Dial(ctx, "tcp", addr)
+			return halfOpenConn{nc, &vanished}, err
+		}))
+		r.send("orders", "a book")
+		defer r.listen("orders", "billing")()
+		require.Len(t, r.receive("orders", "billing"), 1)
 
-	vanished.Store(true)
-	require.True(t, r.conn.WaitForStateChange(r.ctx(), connectivity.Ready))
-	require.Equal(t, connectivity.Ready, quiet.conn.GetState())
-	srv.WaitFor("its message to be redelivered", func() bool {
-		srv.Advance(20 * time.Second)
-		return len(srv.Messages("%RETRY%billing_orders")) > 0
+		vanished.Store(true)
+		require.True(t, r.conn.WaitForStateChange(r.ctx(), connectivity.Ready))
+		require.Equal(t, connectivity.Ready, quiet.conn.GetState())
+		srv.WaitFor("its message to be redelivered", func() bool {
+			advance(srv, 20*time.Second)
+			return len(srv.Messages("%RETRY%billing_orders")) > 0
+		})
+		require.NotEmpty(t, quiet.receive("orders", "billing"))
 	})
-	require.NotEmpty(t, quiet.receive("orders", "billing"))
 }
 
 // The Java and C++ clients ping even without an open call. gRPC disconnects a client at the third ping that comes too
 // early.
 func TestPingsAreAcknowledgedUnlessTooFrequent(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	frames, next := dialHTTP2(t, grpctest.Serve(t, rmqtest.Start(t)))
-	for _, pause := range []time.Duration{0, 0, 0, 12 * time.Second, 0} {
-		<-time.After(pause) // gRPC uses the real clock
-		require.NoError(t, frames.WritePing(false, [8]byte{}))
-		require.IsType(t, new(http2.PingFrame), next())
-	}
-	away, ok := next().(*http2.GoAwayFrame)
-	require.True(t, ok)
-	require.Equal(t, "too_many_pings", string(away.DebugData()))
+	inBubble(t, func(t *testing.T) {
+		frames, next := dialHTTP2(t, serveLocal(t, startServers(t)))
+		for _, pause := range []time.Duration{0, 0, 0, 12 * time.Second, 0} {
+			time.Sleep(pause)
+			require.NoError(t, frames.WritePing(false, [8]byte{}))
+			require.IsType(t, new(http2.PingFrame), next())
+		}
+		away, ok := next().(*http2.GoAwayFrame)
+		require.True(t, ok)
+		require.Equal(t, "too_many_pings", string(away.DebugData()))
+	})
 }
 
 func TestPermittedPingsAreConfigurable(t *testing.T) {
 	t.Parallel()
 	for withoutCalls, want := range map[bool]http2.FrameType{true: http2.FramePing, false: http2.FrameGoAway} {
-		srv, cfg := rmqtest.Start(t), proxy.DefaultConfig()
+		srv, cfg := startServers(t), proxy.DefaultConfig()
 		cfg.PermitKeepAliveMs, cfg.PermitKeepAliveWithoutCalls = 0, withoutCalls
 		frames, next := dialHTTP2(t, serveWith(t, srv, localBroker(srv), cfg))
 		for range 4 {
@@ -97,7 +97,7 @@ func TestPermittedPingsAreConfigurable(t *testing.T) {
 
 // dialHTTP2 opens a connection without calls. next returns the server's next PING or GOAWAY frame.
 func dialHTTP2(t *testing.T, endpoint string) (frames *http2.Framer, next func() http2.Frame) {
-	nc, err := net.Dial("tcp", endpoint)
+	nc, err := bubble.Dial(t.Context(), "tcp", endpoint)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
 	require.NoError(t, nc.SetDeadline(time.Now().Add(time.Minute)))

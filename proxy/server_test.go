@@ -5,7 +5,6 @@
 package proxy_test
 
 import (
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testkit/bubble"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
 )
@@ -21,7 +21,7 @@ import (
 // A producer that gets no response resends the message, which creates a duplicate.
 func TestShutdownRespondsToEveryStoredSend(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	var succeeded atomic.Int64
 	for range 10 {
@@ -50,41 +50,42 @@ func TestShutdownRespondsToEveryStoredSend(t *testing.T) {
 // Only the server knows the current receipt of a renewed message, which may be invisible for an hour. Other messages
 // can still be acknowledged after the shutdown.
 func TestShutdownReturnsRenewedMessages(t *testing.T) {
-	t.Parallel()
-	srv := rmqtest.Start(t, rmqtest.StoppedClock())
-	srv.CreateTopic("orders", 1)
-	endpoint, stop := serveUntil(t, srv, localBroker(srv), proxy.DefaultConfig())
-	r := dial(t, endpoint, "slow")
-	r.listen("orders", "billing")
-	r.send("orders", "renewed")
-	require.Len(t, r.receive("orders", "billing"), 1)
-	srv.Advance(55 * time.Second)
-	srv.WaitFor("the renewal", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) == 3 })
-	r.send("orders", "new")
-	got := r.receive("orders", "billing")
-	stop()
-	srv.Advance(10 * time.Second)
-	require.Len(t, srv.Messages("%RETRY%billing_orders"), 1)
-	dial(t, serve(t, srv, localBroker(srv)), "slow").acknowledge("orders", "billing", got[0])
-	srv.Advance(time.Hour)
-	require.Len(t, srv.Messages("%RETRY%billing_orders"), 1)
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.StoppedClock())
+		srv.CreateTopic("orders", 1)
+		endpoint, stop := serveUntil(t, srv, localBroker(srv), proxy.DefaultConfig())
+		r := dial(t, endpoint, "slow")
+		r.listen("orders", "billing")
+		r.send("orders", "renewed")
+		require.Len(t, r.receive("orders", "billing"), 1)
+		advance(srv, 55*time.Second)
+		srv.WaitFor("the renewal", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) == 3 })
+		r.send("orders", "new")
+		got := r.receive("orders", "billing")
+		stop()
+		advance(srv, 10*time.Second)
+		require.Len(t, srv.Messages("%RETRY%billing_orders"), 1)
+		dial(t, serve(t, srv, localBroker(srv)), "slow").acknowledge("orders", "billing", got[0])
+		advance(srv, time.Hour)
+		require.Len(t, srv.Messages("%RETRY%billing_orders"), 1)
+	})
 }
 
 // Service managers kill a server that takes minutes to stop.
 func TestIdleConnectionDoesNotBlockShutdown(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	srv := rmqtest.Start(t)
-	srv.CreateTopic("orders", 1)
-	endpoint, stop := serveUntil(t, srv, localBroker(srv), proxy.DefaultConfig())
-	silent, err := net.Dial("tcp", endpoint)
-	require.NoError(t, err)
-	defer func() { _ = silent.Close() }()
-	dial(t, endpoint, "later").send("orders", "a book") // ensures that the first connection has been accepted
-	var stopped atomic.Bool
-	go func() {
-		stop()
-		stopped.Store(true)
-	}()
-	srv.WaitFor("the stop", stopped.Load)
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		endpoint, stop := serveUntil(t, srv, localBroker(srv), proxy.DefaultConfig())
+		silent, err := bubble.Dial(t.Context(), "tcp", endpoint)
+		require.NoError(t, err)
+		defer func() { _ = silent.Close() }()
+		dial(t, endpoint, "later").send("orders", "a book") // ensures that the first connection has been accepted
+		var stopped atomic.Bool
+		go func() {
+			stop()
+			stopped.Store(true)
+		}()
+		srv.WaitFor("the stop", stopped.Load)
+	})
 }

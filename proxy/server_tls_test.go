@@ -22,9 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"rocketd/internal/testparts"
 	"rocketd/proxy"
-	"rocketd/rmqtest"
 )
 
 const host = "mq.example.com"
@@ -54,13 +52,12 @@ func certify(t *testing.T, cfg *proxy.Config) grpc.DialOption {
 // port.
 func TestConfiguredCertificateIsServedAndReloaded(t *testing.T) {
 	t.Parallel()
-	srv := rmqtest.Start(t)
+	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	cfg := proxy.DefaultConfig()
 	cfg.TLSTestModeEnable, cfg.TLSCertPath, cfg.TLSKeyPath = false, filepath.Join(t.TempDir(), "mq.crt"), filepath.Join(t.TempDir(), "mq.key")
 	trust := certify(t, &cfg)
-	parts := testparts.Of(srv)
-	endpoint := serveWith(t, srv, proxy.Own(parts.Broker, nil, parts.Log), cfg)
+	endpoint := serveWith(t, srv, localBroker(srv), cfg)
 	dial(t, endpoint, "plain").send("orders", "a book")
 	dial(t, endpoint, "secure", trust).send("orders", "a pen")
 

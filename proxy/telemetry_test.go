@@ -8,15 +8,12 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
-
-	"rocketd/rmqtest"
-	"rocketd/rmqtest/grpctest"
 )
 
 // A script may half-close the stream after sending its settings, and must still get the response.
 func TestSettingsResponseAfterHalfClose(t *testing.T) {
 	t.Parallel()
-	endpoint := grpctest.Serve(t, rmqtest.Start(t))
+	endpoint := serveLocal(t, startServers(t))
 	for i := range 50 {
 		r := dial(t, endpoint, fmt.Sprint("script ", i))
 		stream, err := r.Telemetry(r.ctx())

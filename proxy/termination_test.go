@@ -35,7 +35,7 @@ func (b *watched) Handle(ctx context.Context, broker string, who remoting.Peer, 
 
 func clusterOf(srv *rmqtest.Server) proxy.Brokers {
 	names := []string{srv.NamesrvAddr()}
-	return proxy.NewCluster(func() []string { return names }, nil, testparts.Of(srv).Log)
+	return newCluster(func() []string { return names }, testparts.Of(srv).Log)
 }
 
 // bothModes runs a test against a Proxy in local mode and in cluster mode.
@@ -43,10 +43,11 @@ func bothModes(t *testing.T, test func(t *testing.T, srv *rmqtest.Server, broker
 	t.Parallel()
 	for name, brokers := range map[string]func(*rmqtest.Server) proxy.Brokers{"broker": localBroker, "mqproxy": clusterOf} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			srv := rmqtest.Start(t, rmqtest.StoppedClock())
-			srv.CreateTopic("orders", 1)
-			test(t, srv, &watched{Brokers: brokers(srv)})
+			inBubble(t, func(t *testing.T) {
+				srv := startServers(t, rmqtest.StoppedClock())
+				srv.CreateTopic("orders", 1)
+				test(t, srv, &watched{Brokers: brokers(srv)})
+			})
 		})
 	}
 }
@@ -102,10 +103,10 @@ func TestRenewalNeedsHeartbeats(t *testing.T) {
 		for _, records := range []int{4, 4, 1} { // both are renewed twice, then one is returned
 			before := len(srv.Messages("rmq_sys_wheel_timer"))
 			busy.heartbeat()
-			srv.Advance(55 * time.Second)
+			advance(srv, 55*time.Second)
 			srv.WaitFor("new invisible times", func() bool { return len(srv.Messages("rmq_sys_wheel_timer")) >= before+records })
 		}
-		srv.Advance(5 * time.Second)
+		advance(srv, 5*time.Second)
 		require.Len(t, srv.Messages("%RETRY%billing_orders"), 1)
 		require.Empty(t, srv.Messages("%RETRY%shipping_orders"))
 	})

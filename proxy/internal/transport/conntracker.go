@@ -35,22 +35,39 @@ type Conn struct {
 	incoming incoming
 }
 
-type connTracker struct {
-	mu   sync.Mutex
-	open map[syscall.RawConn]*Conn
+// pollable is the part of syscall.RawConn that the tracker uses. Control fails once the connection is closed.
+type pollable interface {
+	Control(f func(fd uintptr)) error
 }
 
-// add starts tracking a connection. One that is not a socket cannot be polled, so its slot is released immediately.
-func (ct *connTracker) add(conn *Conn) {
-	if socket, ok := conn.nc.(syscall.Conn); ok {
-		if raw, err := socket.SyscallConn(); err == nil {
-			ct.mu.Lock()
-			defer ct.mu.Unlock()
-			ct.open[raw] = conn
-			return
+type connTracker struct {
+	mu   sync.Mutex
+	open map[pollable]*Conn
+}
+
+// pollableOf returns nil if nc is neither a socket nor pollable itself, as the in-memory connections of tests are.
+func pollableOf(nc net.Conn) pollable {
+	switch nc := nc.(type) {
+	case syscall.Conn:
+		if raw, err := nc.SyscallConn(); err == nil {
+			return raw
 		}
+	case pollable:
+		return nc
 	}
-	conn.slot.Release()
+	return nil
+}
+
+// add starts tracking a connection. If it cannot be polled, its slot is released immediately.
+func (ct *connTracker) add(conn *Conn) {
+	socket := pollableOf(conn.nc)
+	if socket == nil {
+		conn.slot.Release()
+		return
+	}
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	ct.open[socket] = conn
 }
 
 // Run periodically removes closed connections and closes slow ones, until ctx is done.

@@ -50,7 +50,7 @@ func peek(nc net.Conn) (net.Conn, []byte, error) {
 }
 
 // receivedBytes returns the number of bytes that a socket has received, or 0 if that is unknown.
-func receivedBytes(socket syscall.RawConn) (bytes int64) {
+func receivedBytes(socket pollable) (bytes int64) {
 	_ = socket.Control(func(fd uintptr) { // the socket may be closed
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			bytes = int64(info.Bytes_received)

@@ -6,12 +6,9 @@
 
 package transport
 
-import (
-	"net"
-	"syscall"
-)
+import "net"
 
 func peek(nc net.Conn) (net.Conn, []byte, error) { return peekByReading(nc) }
 
 // receivedBytes is not available, so incomplete requests are limited only by time.
-func receivedBytes(syscall.RawConn) int64 { return 0 }
+func receivedBytes(pollable) int64 { return 0 }

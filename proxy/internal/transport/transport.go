@@ -11,7 +11,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/jonboulle/clockwork"
 	"golang.org/x/sync/semaphore"
@@ -56,7 +55,7 @@ type Transport struct {
 // New returns a Transport. Pass its ServerOptions to grpc.NewServer, and call Run.
 func New(cfg Config) *Transport {
 	t := &Transport{cfg: cfg, budget: budget{limit: cfg.MaxUnreadBytes, clock: cfg.Clock}}
-	t.tracker.open = map[syscall.RawConn]*Conn{}
+	t.tracker.open = map[pollable]*Conn{}
 	if cfg.LimitLargeRequests {
 		t.large = &largeRequests{cfg: &t.cfg, memory: semaphore.NewWeighted(cfg.MaxUnreadBytes)}
 	}

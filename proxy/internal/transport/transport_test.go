@@ -6,9 +6,9 @@ import (
 	"context"
 	"crypto/tls"
 	"io"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -25,6 +25,7 @@ import (
 	"rocketd/certs"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/testkit"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/remoting"
 )
 
@@ -66,7 +67,7 @@ func startServer(t *testing.T, tlsMode string, maxConnections int32, changes ...
 			return handler(ctx, req)
 		}))...)
 	s.Register(server, healthpb.Health_ServiceDesc, health.NewServer())
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := bubble.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s.addr = l.Addr().String()
 	go func() { _ = server.Serve(l) }()
@@ -78,14 +79,14 @@ func startServer(t *testing.T, tlsMode string, maxConnections int32, changes ...
 // sweep advances the clock by one sweepInterval at a time, and waits for each sweep.
 func (s *testServer) sweep(times int) {
 	for range times {
-		require.NoError(s.t, s.clock.BlockUntilContext(testkit.Context(s.t), 1))
+		synctest.Wait()
 		s.clock.Advance(sweepInterval)
 	}
-	require.NoError(s.t, s.clock.BlockUntilContext(testkit.Context(s.t), 1))
+	synctest.Wait()
 }
 
 func (s *testServer) dial(creds credentials.TransportCredentials) *grpc.ClientConn {
-	client, err := grpc.NewClient(s.addr, grpc.WithTransportCredentials(creds))
+	client, err := grpc.NewClient(s.addr, grpc.WithTransportCredentials(creds), grpc.WithContextDialer(bubble.DialGRPC))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = client.Close() })
 	return client
@@ -114,20 +115,22 @@ func TestTLSModes(t *testing.T) {
 
 // The client sends too few bytes to identify its protocol, so the server waits until sniffTimeout.
 func TestRemotingClientIsRejectedWithAHint(t *testing.T) {
-	s := startServer(t, certs.Permissive, 10, func(cfg *Config) { cfg.Clock = clockwork.NewRealClock() })
-	nc, err := net.Dial("tcp", s.addr)
-	require.NoError(t, err)
-	defer nc.Close()
-	_, err = nc.Write([]byte{0, 0, 0, 4})
-	require.NoError(t, err)
-	_, _ = io.ReadAll(nc)
-	require.Contains(t, s.log.String(), "the address of a NameServer")
+	bubble.Test(t, func(t *testing.T) {
+		s := startServer(t, certs.Permissive, 10, func(cfg *Config) { cfg.Clock = clockwork.NewRealClock() })
+		nc, err := bubble.Dial(t.Context(), "tcp", s.addr)
+		require.NoError(t, err)
+		defer nc.Close()
+		_, err = nc.Write([]byte{0, 0, 0, 4})
+		require.NoError(t, err)
+		_, _ = io.ReadAll(nc)
+		require.Contains(t, s.log.String(), "the address of a NameServer")
+	})
 }
 
 func TestProtocolsThatStartLikeHTTP2AreRecorded(t *testing.T) {
 	for first, cause := range map[string]string{"PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n": diagnostics.CauseProxyProtocol, "POST / HTTP/1.1\r\nHost: localhost\r\n\r\n": diagnostics.CauseHTTP} {
 		s := startServer(t, certs.Permissive, 10)
-		nc, err := net.Dial("tcp", s.addr)
+		nc, err := bubble.Dial(t.Context(), "tcp", s.addr)
 		require.NoError(t, err)
 		defer nc.Close()
 		_, err = io.WriteString(nc, first)
@@ -138,51 +141,57 @@ func TestProtocolsThatStartLikeHTTP2AreRecorded(t *testing.T) {
 }
 
 func TestClosedConnectionReleasesItsSlotAndBacklog(t *testing.T) {
-	s := startServer(t, certs.Permissive, 1)
-	first, conn := s.connect()
-	conn.Backlog.Add(1 << 20)
-	second := s.dial(insecure.NewCredentials())
-	require.Equal(t, codes.Unavailable, status.Code(s.check(second)))
-	_, _ = first.Close(), second.Close()
-	testkit.Eventually(t, func() bool { s.sweep(1); return s.budget.bytes.Load() == 0 }, "the backlog is released")
-	s.connect()
+	bubble.Test(t, func(t *testing.T) {
+		s := startServer(t, certs.Permissive, 1)
+		first, conn := s.connect()
+		conn.Backlog.Add(1 << 20)
+		second := s.dial(insecure.NewCredentials())
+		require.Equal(t, codes.Unavailable, status.Code(s.check(second)))
+		_, _ = first.Close(), second.Close()
+		testkit.Eventually(t, func() bool { s.sweep(1); return s.budget.bytes.Load() == 0 }, "the backlog is released")
+		s.connect()
+	})
 }
 
 func TestLaggingConnectionIsThrottledThenEvicted(t *testing.T) {
-	s := startServer(t, certs.Permissive, 10)
-	slow, slowConn := s.connect()
-	other, otherConn := s.connect()
-	require.True(t, slowConn.Backlog.TryAdd(testLimit/4), "any room admits any size")
-	require.False(t, slowConn.Backlog.TryAdd(0))
-	require.NoError(t, s.check(slow), "it can still acknowledge")
-	s.sweep(20)
-	require.Empty(t, s.evicted, "memory is not scarce")
+	bubble.Test(t, func(t *testing.T) {
+		s := startServer(t, certs.Permissive, 10)
+		slow, slowConn := s.connect()
+		other, otherConn := s.connect()
+		require.True(t, slowConn.Backlog.TryAdd(testLimit/4), "any room admits any size")
+		require.False(t, slowConn.Backlog.TryAdd(0))
+		require.NoError(t, s.check(slow), "it can still acknowledge")
+		s.sweep(20)
+		require.Empty(t, s.evicted, "memory is not scarce")
 
-	slowConn.Backlog.Add(testLimit / 2)
-	require.Equal(t, codes.ResourceExhausted, status.Code(s.check(slow)))
-	require.True(t, otherConn.Backlog.TryAdd(1<<20))
-	s.sweep(1)
-	require.Equal(t, slowConn.Remote, <-s.evicted)
-	s.sweep(20)
-	require.Empty(t, s.evicted, "one eviction has freed enough")
-	require.NoError(t, s.check(other))
+		slowConn.Backlog.Add(testLimit / 2)
+		require.Equal(t, codes.ResourceExhausted, status.Code(s.check(slow)))
+		require.True(t, otherConn.Backlog.TryAdd(1<<20))
+		s.sweep(1)
+		require.Equal(t, slowConn.Remote, <-s.evicted)
+		s.sweep(20)
+		require.Empty(t, s.evicted, "one eviction has freed enough")
+		require.NoError(t, s.check(other))
+	})
 }
 
 func TestIncompleteRequestTimesOutAfterAMinute(t *testing.T) {
-	for _, method := range []string{healthpb.Health_Check_FullMethodName, healthpb.Health_Watch_FullMethodName} {
-		s := startServer(t, certs.Permissive, 10)
-		client, conn := s.connect()
-		call, err := client.NewStream(testkit.Context(t), &grpc.StreamDesc{ClientStreams: true}, method)
-		require.NoError(t, err)
-		testkit.Eventually(t, func() bool {
-			conn.incoming.mu.Lock()
-			defer conn.incoming.mu.Unlock()
-			return conn.incoming.fresh.open == 1
-		}, "the server waits for the request")
-		s.sweep(int(requestTimeout / sweepInterval))
-		require.Empty(t, s.evicted)
-		s.sweep(1)
-		require.Equal(t, conn.Remote, <-s.evicted)
-		require.Equal(t, codes.Unavailable, status.Code(call.RecvMsg(new(healthpb.HealthCheckResponse))))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		for _, method := range []string{healthpb.Health_Check_FullMethodName, healthpb.Health_Watch_FullMethodName} {
+			s := startServer(t, certs.Permissive, 10)
+			client, conn := s.connect()
+			call, err := client.NewStream(testkit.Context(t), &grpc.StreamDesc{ClientStreams: true}, method)
+			require.NoError(t, err)
+			testkit.Eventually(t, func() bool {
+				conn.incoming.mu.Lock()
+				defer conn.incoming.mu.Unlock()
+				return conn.incoming.fresh.open == 1
+			}, "the server waits for the request")
+			s.sweep(int(requestTimeout / sweepInterval))
+			require.Empty(t, s.evicted)
+			s.sweep(1)
+			require.Equal(t, conn.Remote, <-s.evicted)
+			require.Equal(t, codes.Unavailable, status.Code(call.RecvMsg(new(healthpb.HealthCheckResponse))))
+		}
+	})
 }
