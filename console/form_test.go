@@ -16,6 +16,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/doctor"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/internal/version"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -164,30 +165,32 @@ func TestBrokersShowTheirImplementationAndDocumentTheirSettings(t *testing.T) {
 }
 
 func TestTheDeletionOfATopicDoesWhatItsPreviewSays(t *testing.T) {
-	s := newShop(t)
-	s.CreateTopic("others", 1)
-	for _, properties := range []string{"DELAY=14;", "DELAY=15;", "TIMER_DELAY_SEC=600;"} {
-		s.send(0, "pending", properties)
-	}
-	half := s.send(message.TranPrepared, "half", "TRAN_MSG=true;PGROUP=shop;")
-	preview := func(topic string) string {
-		return s.post("plan", "change=deleteTopic&cluster=DefaultCluster&name="+topic).Body.String()
-	}
-	s.refresh()
-	require.Contains(t, preview("others"), "no delayed, scheduled or half messages")
-	plan := preview("orders")
-	require.Contains(t, plainText(plan), "a delayed 2 Deleted with the topic. a scheduled 1 Deleted with the topic. a half (transaction) 1 Not deleted: stored when committed")
-	delete(s.console.watcher.latest.Brokers[0].Status, diagnostics.VersionField) // as from Apache RocketMQ
-	require.Contains(t, plainText(preview("orders")), "a delayed 2 Not deleted: stored when due")
+	bubble.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.CreateTopic("others", 1)
+		for _, properties := range []string{"DELAY=14;", "DELAY=15;", "TIMER_DELAY_SEC=600;"} {
+			s.send(0, "pending", properties)
+		}
+		half := s.send(message.TranPrepared, "half", "TRAN_MSG=true;PGROUP=shop;")
+		preview := func(topic string) string {
+			return s.post("plan", "change=deleteTopic&cluster=DefaultCluster&name="+topic).Body.String()
+		}
+		s.refresh()
+		require.Contains(t, preview("others"), "no delayed, scheduled or half messages")
+		plan := preview("orders")
+		require.Contains(t, plainText(plan), "a delayed 2 Deleted with the topic. a scheduled 1 Deleted with the topic. a half (transaction) 1 Not deleted: stored when committed")
+		delete(s.console.watcher.latest.Brokers[0].Status, diagnostics.VersionField) // as from Apache RocketMQ
+		require.Contains(t, plainText(preview("orders")), "a delayed 2 Not deleted: stored when due")
 
-	require.Contains(t, s.submit(plan, `name="plan"`, ""), "The change was applied")
-	require.Contains(t, s.page("waiting"), "The topic orders does not exist")
-	s.CreateTopic("orders", 1)
-	s.call(ask.Request(protocol.EndTransaction, protocol.EndTransactionHeader{
-		ProducerGroup: "shop", CommitLogOffset: half.PhyOffset, TranStateTableOffset: half.QueueOffset, CommitOrRollback: protocol.TransactionCommit, MsgID: half.ID(),
-	}), "")
-	s.Advance(time.Hour)
-	stored := s.Messages("orders")
-	require.Len(t, stored, 1)
-	require.Equal(t, "half", string(stored[0].Body))
+		require.Contains(t, s.submit(plan, `name="plan"`, ""), "The change was applied")
+		require.Contains(t, s.page("waiting"), "The topic orders does not exist")
+		s.CreateTopic("orders", 1)
+		s.call(ask.Request(protocol.EndTransaction, protocol.EndTransactionHeader{
+			ProducerGroup: "shop", CommitLogOffset: half.PhyOffset, TranStateTableOffset: half.QueueOffset, CommitOrRollback: protocol.TransactionCommit, MsgID: half.ID(),
+		}), "")
+		s.advance(time.Hour)
+		stored := s.Messages("orders")
+		require.Len(t, stored, 1)
+		require.Equal(t, "half", string(stored[0].Body))
+	})
 }

@@ -21,6 +21,7 @@ import (
 
 	"rocketd/admin/ask"
 	"rocketd/internal/testkit"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -77,16 +78,18 @@ func TestCompressedBodiesAreShownSearchedAndSaved(t *testing.T) {
 }
 
 func TestPendingMessagesAreFound(t *testing.T) {
-	s := newShop(t)
-	s.CreateTopic("others", 1)
-	delayed := s.send(0, "x", "KEYS=delayed;DELAY=14;")
-	for _, m := range []*ask.Message{delayed, s.send(0, "x", "KEYS=timed;TIMER_DELAY_SEC=3600;"), s.send(message.TranPrepared, "x", "KEYS=open;TRAN_MSG=true;PGROUP=shop;")} {
-		s.finds("key="+m.Keys(), m)
-		s.finds("topic=orders&key="+m.ID(), m)
-		require.Contains(t, s.page("messages?topic=others&key="+m.Keys()), "No message was found")
-	}
-	s.Advance(11 * time.Minute)
-	testkit.Eventually(t, func() bool { return !strings.Contains(s.finds("key=delayed", delayed), message.ScheduleTopic) }, "the delivered message replaces the delayed one")
+	bubble.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.CreateTopic("others", 1)
+		delayed := s.send(0, "x", "KEYS=delayed;DELAY=14;")
+		for _, m := range []*ask.Message{delayed, s.send(0, "x", "KEYS=timed;TIMER_DELAY_SEC=3600;"), s.send(message.TranPrepared, "x", "KEYS=open;TRAN_MSG=true;PGROUP=shop;")} {
+			s.finds("key="+m.Keys(), m)
+			s.finds("topic=orders&key="+m.ID(), m)
+			require.Contains(t, s.page("messages?topic=others&key="+m.Keys()), "No message was found")
+		}
+		s.advance(11 * time.Minute)
+		testkit.Eventually(t, func() bool { return !strings.Contains(s.finds("key=delayed", delayed), message.ScheduleTopic) }, "the delivered message replaces the delayed one")
+	})
 }
 
 func TestKeysAndTimesFindAMessageAsPagesShowThem(t *testing.T) {
@@ -109,16 +112,18 @@ func TestFieldsAndFindingsNameTheirTimeZone(t *testing.T) {
 
 // The send response for a delayed message has the ID of its record in the system topic.
 func TestTheTraceOfADelayedMessageContinuesAfterDelivery(t *testing.T) {
-	s := newShop(t)
-	s.commit("orders", 0)
-	waiting := []*ask.Message{s.send(0, "x", "DELAY=14;"), s.send(0, "x", "TIMER_DELAY_SEC=600;")}
-	s.Advance(11 * time.Minute)
-	for _, m := range waiting {
-		testkit.Eventually(t, func() bool {
-			return len(s.Messages("orders")) == 2 && !strings.Contains(s.page("messages?key="+m.ID()), m.Topic)
-		}, "it is delivered")
-		require.Regexp(t, "(?s)stored in orders.*billing.*Not consumed", s.page("message?id="+m.MsgID))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.commit("orders", 0)
+		waiting := []*ask.Message{s.send(0, "x", "DELAY=14;"), s.send(0, "x", "TIMER_DELAY_SEC=600;")}
+		s.advance(11 * time.Minute)
+		for _, m := range waiting {
+			testkit.Eventually(t, func() bool {
+				return len(s.Messages("orders")) == 2 && !strings.Contains(s.page("messages?key="+m.ID()), m.Topic)
+			}, "it is delivered")
+			require.Regexp(t, "(?s)stored in orders.*billing.*Not consumed", s.page("message?id="+m.MsgID))
+		}
+	})
 }
 
 func TestFormattedJSONKeepsNumbersAndKeyOrder(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -18,6 +19,8 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/doctor"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/testkit/bubble"
+	"rocketd/internal/testparts"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -63,9 +66,20 @@ func (p stubbedClient) Call(ctx context.Context, addr string, req *protocol.Comm
 	return &protocol.Command{Body: body}, err
 }
 
+func startServers(t *testing.T, options ...rmqtest.Option) *rmqtest.Server {
+	if !bubble.Active() {
+		return rmqtest.Start(t, options...)
+	}
+	return testparts.StartOn(t, testparts.Network{Listen: bubble.Listen, Dial: bubble.Dial}, options).(*rmqtest.Server)
+}
+
 func newShop(t *testing.T) *shop {
-	s := &shop{Server: rmqtest.Start(t, rmqtest.Config("brokerName", "a")), t: t}
+	s := &shop{Server: startServers(t, rmqtest.Config("brokerName", "a")), t: t}
 	s.console = New(web.DefaultConsoleConfig(), Deps{Broker: withNameServer{addr: s.NamesrvAddr()}, Cluster: "DefaultCluster", Clock: clockwork.NewRealClock(), Timeout: time.Minute})
+	if bubble.Active() {
+		require.NoError(t, s.console.client.Close())
+		s.console.client = remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), bubble.Dial)
+	}
 	client := s.console.client
 	t.Cleanup(func() { client.Close() })
 	s.tool = s.console.asker(t.Context(), client)
@@ -73,6 +87,13 @@ func newShop(t *testing.T) *shop {
 	group, _ := fastjson.Marshal(protocol.NewGroupConfig("billing"))
 	s.call(ask.Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{}), string(group))
 	return s
+}
+
+// advance moves the Broker's clock while it is idle, and waits until it is idle again. It needs a bubble.
+func (s *shop) advance(d time.Duration) {
+	synctest.Wait()
+	s.Advance(d)
+	synctest.Wait()
 }
 
 func (s *shop) call(req *protocol.Command, body string) {
@@ -123,7 +144,7 @@ func (s *shop) post(path, form string) *httptest.ResponseRecorder {
 // request serves one HTTP request, over a new connection to the Broker.
 func (s *shop) request(method, path, form string) *httptest.ResponseRecorder {
 	c := s.console
-	c.client = stubbedClient{remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), nil), s.responses}
+	c.client = stubbedClient{remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), bubble.Dial), s.responses}
 	defer c.client.Close()
 	w, r := httptest.NewRecorder(), httptest.NewRequest(method, "http://localhost/console/"+path, strings.NewReader(form))
 	r.RemoteAddr = "127.0.0.1:1"
@@ -156,17 +177,19 @@ func TestDeduplicationDoesNotDropAResentDeadLetter(t *testing.T) {
 }
 
 func TestResendStateIsResetWhenTheDLQIsRecreated(t *testing.T) {
-	s := newShop(t)
-	s.deadLetter(s.order(3))
-	s.post("apply", s.plan("change=resend&pick=1/0/a", "Resend 1 dead letter"))
-	s.deadLetter(s.order(1))
-	s.plan("change=resend&which=new", "Resend 3 dead letters")
-	old := s.plan("change=seen&which=new", "Mark 4")
-	s.Advance(time.Second)
-	s.call(ask.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: "%DLQ%billing"}), "")
-	s.deadLetter(s.order(4))
-	require.Equal(t, http.StatusConflict, s.post("apply", old).Code)
-	s.plan("change=resend&which=new", "Resend 4 dead letters")
+	bubble.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.deadLetter(s.order(3))
+		s.post("apply", s.plan("change=resend&pick=1/0/a", "Resend 1 dead letter"))
+		s.deadLetter(s.order(1))
+		s.plan("change=resend&which=new", "Resend 3 dead letters")
+		old := s.plan("change=seen&which=new", "Mark 4")
+		s.advance(time.Second)
+		s.call(ask.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: "%DLQ%billing"}), "")
+		s.deadLetter(s.order(4))
+		require.Equal(t, http.StatusConflict, s.post("apply", old).Code)
+		s.plan("change=resend&which=new", "Resend 4 dead letters")
+	})
 }
 
 func TestResetSkipsNoMoreThanThePreviewShowed(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -19,69 +20,81 @@ import (
 	"rocketd/admin/say"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/testkit"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/web"
 )
 
 func TestDroppedAlertsAreShownAndSentAgain(t *testing.T) {
-	var accepts atomic.Bool
-	var requests atomic.Int32
-	var delivered testkit.LogBuffer
-	bot := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if requests.Add(1); accepts.Load() {
-			io.Copy(&delivered, r.Body)
-			io.WriteString(w, `{"errcode":0}`)
-		} else {
-			io.WriteString(w, `{"errcode":310000,"errmsg":"<b>sign not match"}`)
+	bubble.Test(t, func(t *testing.T) {
+		var accepts atomic.Bool
+		var requests atomic.Int32
+		var delivered testkit.LogBuffer
+		bot := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1); accepts.Load() {
+				io.Copy(&delivered, r.Body)
+				io.WriteString(w, `{"errcode":0}`)
+			} else {
+				io.WriteString(w, `{"errcode":310000,"errmsg":"<b>sign not match"}`)
+			}
+		})}
+		l, err := bubble.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		go bot.Serve(l)
+		defer bot.Close()
+		cluster, cfg := newAlertingCluster(say.English), web.DefaultConsoleConfig()
+		cfg.ConsoleWebhookURL, cfg.ConsoleWebhookFormat, cfg.ConsoleURL = "http://"+l.Addr().String(), "DINGTALK", "https://ops.example.invalid/mq"
+		c := New(cfg, Deps{Broker: noBroker{}, Clock: cluster.clock})
+		c.client = fakeCluster{&cluster.Cluster}
+		sender := c.newWebhook()
+		sender.SetDial(bubble.Dial)
+		c.webhook.Store(sender)
+		cluster.alerter.offer, cluster.alerter.dropped = sender.Offer, sender.TakeDropped
+		var running sync.WaitGroup
+		running.Go(func() { sender.Run(t.Context()) })
+		t.Cleanup(running.Wait)
+		// await lets the sender's pauses pass, without polling the cluster.
+		await := func(what string, done func() bool) {
+			testkit.Eventually(t, func() bool {
+				synctest.Wait()
+				cluster.clock.Advance(time.Second)
+				synctest.Wait()
+				return done()
+			}, what)
 		}
-	}))
-	defer bot.Close()
-	cluster, cfg := newAlertingCluster(say.English), web.DefaultConsoleConfig()
-	cfg.ConsoleWebhookURL, cfg.ConsoleWebhookFormat, cfg.ConsoleURL = bot.URL, "DINGTALK", "https://ops.example.invalid/mq"
-	c := New(cfg, Deps{Broker: noBroker{}, Clock: cluster.clock})
-	c.client = fakeCluster{&cluster.Cluster}
-	sender := c.newWebhook()
-	c.webhook.Store(sender)
-	cluster.alerter.offer, cluster.alerter.dropped = sender.Offer, sender.TakeDropped
-	var running sync.WaitGroup
-	running.Go(func() { sender.Run(t.Context()) })
-	t.Cleanup(running.Wait)
-	// await lets the sender's pauses pass, without polling the cluster.
-	await := func(what string, done func() bool) {
-		testkit.Eventually(t, func() bool { cluster.clock.Advance(time.Second); return done() }, what)
-	}
-	page := func(path string, form url.Values) string {
-		c.watcher.latest, c.watcher.viewed, c.watcher.outdated = cluster.snapshot, cluster.clock.Now(), false
-		if form == nil {
-			return open(c, path).Body.String()
+		page := func(path string, form url.Values) string {
+			c.watcher.latest, c.watcher.viewed, c.watcher.outdated = cluster.snapshot, cluster.clock.Now(), false
+			if form == nil {
+				return open(c, path).Body.String()
+			}
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://localhost/console/"+path+"?"+form.Encode(), nil)
+			r.RemoteAddr, r.PostForm = "127.0.0.1:1", form
+			c.ServeHTTP(w, r)
+			return w.Body.String()
 		}
-		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "http://localhost/console/"+path+"?"+form.Encode(), nil)
-		r.RemoteAddr, r.PostForm = "127.0.0.1:1", form
-		c.ServeHTTP(w, r)
-		return w.Body.String()
-	}
-	failure := func() *diagnostics.WebhookFailure {
-		var report diagnostics.BrokerReport
-		c.ExtendReport(&report)
-		return report.Webhook
-	}
+		failure := func() *diagnostics.WebhookFailure {
+			var report diagnostics.BrokerReport
+			c.ExtendReport(&report)
+			return report.Webhook
+		}
 
-	cluster.billing.End = 5
-	cluster.run(t, time.Minute)
-	await("the alert is dropped", func() bool { return failure() != nil && failure().GaveUp })
-	require.Regexp(t, `(?s)Failing since.*&lt;b&gt;sign not match.*value="testAlert"`, page("", nil))
-	require.EqualValues(t, 1, requests.Load())
-	cluster.run(t, 11*time.Minute)
-	await("the alert is sent again", func() bool { return strings.Contains(sender.Status().Error, "310000") && requests.Load() >= 2 })
+		cluster.billing.End = 5
+		cluster.run(t, time.Minute)
+		await("the alert is dropped", func() bool { return failure() != nil && failure().GaveUp })
+		require.Regexp(t, `(?s)Failing since.*&lt;b&gt;sign not match.*value="testAlert"`, page("", nil))
+		require.EqualValues(t, 1, requests.Load())
+		cluster.run(t, 11*time.Minute)
+		await("the alert is sent again", func() bool { return strings.Contains(sender.Status().Error, "310000") && requests.Load() >= 2 })
 
-	accepts.Store(true)
-	plan := regexp.MustCompile(`name="plan" value="(\w+)"`).FindStringSubmatch(page("plan", values("change", "testAlert")))
-	page("apply", values("plan", plan[1]))
-	require.Contains(t, delivered.String(), "This is a test alert")
-	await("the alert is delivered", func() bool {
-		cluster.run(t, alertingInterval)
-		return strings.Contains(delivered.String(), `https://ops.example.invalid/mq/group?name=billing`) && failure() == nil
+		accepts.Store(true)
+		plan := regexp.MustCompile(`name="plan" value="(\w+)"`).FindStringSubmatch(page("plan", values("change", "testAlert")))
+		page("apply", values("plan", plan[1]))
+		require.Contains(t, delivered.String(), "This is a test alert")
+		await("the alert is delivered", func() bool {
+			cluster.run(t, alertingInterval)
+			return strings.Contains(delivered.String(), `https://ops.example.invalid/mq/group?name=billing`) && failure() == nil
+		})
+		require.NotContains(t, page("", nil), "Failing since")
 	})
-	require.NotContains(t, page("", nil), "Failing since")
 }
 
 func TestADroppedResolutionIsSentAgain(t *testing.T) {

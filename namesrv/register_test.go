@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -131,37 +132,40 @@ func TestUnregister(t *testing.T) {
 }
 
 func TestSilentBrokersExpire(t *testing.T) {
-	f := newServer(t)
-	long, short := &fakePeer{id: 10}, &fakePeer{id: 11}
-	f.mustRegister(broker{name: "b1", addr: "10.0.0.1:1", topics: topics("A", "B"), peer: long})
-	f.mustRegister(broker{name: "b2", addr: "10.0.0.2:1", topics: topics("X", "Y"), peer: short, fields: map[string]string{"heartbeatTimeoutMillis": "10000"}})
-	f.mustRegister(broker{name: "b3", addr: "10.0.0.3:1", topics: topics("V", "W"), fields: map[string]string{"heartbeatTimeoutMillis": strconv.FormatInt(1<<63-1, 10)}})
+	synctest.Test(t, func(t *testing.T) {
+		f := newServer(t)
+		long, short := &fakePeer{id: 10}, &fakePeer{id: 11}
+		f.mustRegister(broker{name: "b1", addr: "10.0.0.1:1", topics: topics("A", "B"), peer: long})
+		f.mustRegister(broker{name: "b2", addr: "10.0.0.2:1", topics: topics("X", "Y"), peer: short, fields: map[string]string{"heartbeatTimeoutMillis": "10000"}})
+		f.mustRegister(broker{name: "b3", addr: "10.0.0.3:1", topics: topics("V", "W"), fields: map[string]string{"heartbeatTimeoutMillis": strconv.FormatInt(1<<63-1, 10)}})
 
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- f.expireLoop(ctx) }()
-	require.NoError(t, f.clock.BlockUntilContext(ctx, 1))
-	step := func(d time.Duration) {
-		for end := f.clock.Now().Add(d); f.clock.Now().Before(end); {
-			f.clock.Advance(5 * time.Second)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- f.expireLoop(ctx) }()
+		synctest.Wait()
+		step := func(d time.Duration) {
+			for end := f.clock.Now().Add(d); f.clock.Now().Before(end); {
+				f.clock.Advance(5 * time.Second)
+				synctest.Wait()
+			}
 		}
-	}
-	step(10 * time.Second)
-	require.NotNil(t, f.route("X"), "10 s are not yet more than 10 s")
-	step(5 * time.Second)
-	testkit.Eventually(t, func() bool { return f.route("X") == nil }, "b2 expires")
-	testkit.Eventually(t, func() bool { return short.closed.Load() == 1 }, "its connection is closed")
-	require.NotNil(t, f.route("A"))
+		step(10 * time.Second)
+		require.NotNil(t, f.route("X"), "10 s are not yet more than 10 s")
+		step(5 * time.Second)
+		testkit.Eventually(t, func() bool { return f.route("X") == nil }, "b2 expires")
+		testkit.Eventually(t, func() bool { return short.closed.Load() == 1 }, "its connection is closed")
+		require.NotNil(t, f.route("A"))
 
-	f.must(protocol.BrokerHeartbeat, map[string]string{"clusterName": "C", "brokerName": "b1", "brokerAddr": "10.0.0.1:1"}, nil)
-	step(120 * time.Second)
-	require.NotNil(t, f.route("A"), "the heartbeat counted")
-	step(5 * time.Second)
-	testkit.Eventually(t, func() bool { return f.route("A") == nil }, "b1 expires")
-	testkit.Eventually(t, func() bool { return long.closed.Load() == 1 }, "its connection is closed")
-	require.NotNil(t, f.route("V"), "a timeout that overflows a sum does not")
-	stop()
-	require.NoError(t, <-ended)
+		f.must(protocol.BrokerHeartbeat, map[string]string{"clusterName": "C", "brokerName": "b1", "brokerAddr": "10.0.0.1:1"}, nil)
+		step(120 * time.Second)
+		require.NotNil(t, f.route("A"), "the heartbeat counted")
+		step(5 * time.Second)
+		testkit.Eventually(t, func() bool { return f.route("A") == nil }, "b1 expires")
+		testkit.Eventually(t, func() bool { return long.closed.Load() == 1 }, "its connection is closed")
+		require.NotNil(t, f.route("V"), "a timeout that overflows a sum does not")
+		stop()
+		require.NoError(t, <-ended)
+	})
 }
 
 func TestClosedConnectionUnregistersAtOnce(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -14,11 +15,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
+	service "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"rocketd/internal/settings"
 	"rocketd/internal/testkit"
+	"rocketd/internal/testkit/bubble"
 	"rocketd/otlp/otlptest"
 	"rocketd/web"
 )
@@ -47,8 +51,26 @@ func config(t *testing.T, lines ...string) web.ExporterConfig {
 }
 
 func newFixture(t *testing.T, lines ...string) *fixture {
+	return newFixtureFor(t, otlptest.Start(t), lines...)
+}
+
+// newHungFixture has a collector on a bubble's network that never responds.
+func newHungFixture(t *testing.T, lines ...string) *fixture {
+	l, err := bubble.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	collector, server := &otlptest.Collector{Addr: l.Addr().String()}, grpc.NewServer()
+	collector.Before(hang)
+	service.RegisterMetricsServiceServer(server, collector)
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(server.Stop)
+	s := newFixtureFor(t, collector, lines...)
+	s.sender.to.options = append(s.sender.to.options, grpc.WithContextDialer(bubble.DialGRPC))
+	return s
+}
+
+func newFixtureFor(t *testing.T, collector *otlptest.Collector, lines ...string) *fixture {
 	s := &fixture{
-		Collector: otlptest.Start(t), t: t, clock: clockwork.NewFakeClock(),
+		Collector: collector, t: t, clock: clockwork.NewFakeClock(),
 		messages: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "rocketmq_in_total"}, []string{"topic"}),
 		latency:  prometheus.NewHistogram(prometheus.HistogramOpts{Name: "rocketmq_latency_milliseconds", Buckets: []float64{1, 10}}),
 	}
@@ -127,23 +149,25 @@ func TestRequestsHaveALimit(t *testing.T) {
 }
 
 func TestExportTimesOut(t *testing.T) {
-	s := newFixture(t, "metricGrpcExporterTimeOutInMills=50")
-	s.Before(hang)
-	require.Empty(t, s.round(1))
-	require.Contains(t, s.log.String(), "DeadlineExceeded")
+	bubble.Test(t, func(t *testing.T) {
+		s := newHungFixture(t, "metricGrpcExporterTimeOutInMills=50")
+		require.Empty(t, s.round(1))
+		require.Contains(t, s.log.String(), "DeadlineExceeded")
+	})
 }
 
 func TestHungCollectorDoesNotBlockShutdown(t *testing.T) {
-	s := newFixture(t)
-	s.Before(hang)
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- s.sender.Run(ctx) }()
-	stop()
-	require.NoError(t, s.clock.BlockUntilContext(testkit.Context(t), 2))
-	s.clock.Advance(time.Second)
-	testkit.Eventually(t, func() bool { return len(ended) == 1 }, "it ends")
-	require.NoError(t, <-ended)
+	bubble.Test(t, func(t *testing.T) {
+		s := newHungFixture(t)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- s.sender.Run(ctx) }()
+		stop()
+		synctest.Wait()
+		s.clock.Advance(time.Second)
+		testkit.Eventually(t, func() bool { return len(ended) == 1 }, "it ends")
+		require.NoError(t, <-ended)
+	})
 }
 
 func TestHeaders(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -117,6 +118,11 @@ func New(cfg Config, clock clockwork.Clock, log zerolog.Logger) *Sender {
 		cfg: cfg, format: formats[cfg.Format], clock: clock, log: log, client: client, queue: make(chan Alert, maxQueued),
 		status: Status{Format: cfg.Format}, droppedIDs: map[string]bool{},
 	}
+}
+
+// SetDial replaces TCP, for tests on an in-memory network. It must be called before the first request.
+func (s *Sender) SetDial(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+	s.client.Transport.(*http.Transport).DialContext = dial
 }
 
 // Collectors returns the Sender's metrics.
