@@ -53,6 +53,11 @@ func (p peer) sendAll(topic string, bodies []string) {
 // pop takes up to n messages of the topic Popped, and returns their bodies and the receipt of the first.
 func (p peer) pop(group string, n int32) (bodies []string, receipt protocol.PopReceipt) {
 	p.t.Helper()
+	return p.popFor(invisibleTime, group, n)
+}
+
+func (p peer) popFor(invisibleTime time.Duration, group string, n int32) (bodies []string, receipt protocol.PopReceipt) {
+	p.t.Helper()
 	response, err := p.client.Call(p.t.Context(), p.addr, protocol.NewRequest(protocol.PopMessage, &protocol.PopHeader{
 		ConsumerGroup: group, Topic: "Popped", QueueID: protocol.PopAnyQueue, MaxMsgNums: n, InvisibleMs: invisibleTime.Milliseconds(), Order: new(group == "ordered"),
 	}))

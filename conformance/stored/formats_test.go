@@ -6,7 +6,6 @@ package stored
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -92,12 +91,6 @@ func (w *writer) writeTables(p peer) {
 	for id := range 3 {
 		w.start(id)
 	}
-	saved := func(id int, file, text string) {
-		w.await(file, func() bool {
-			content := w.fileOf(id, file)
-			return len(content) > 0 && strings.Contains(string(content), text)
-		})
-	}
 	p.send("Late", 0, "unrolled", "TIMER_DELAY_SEC", fmt.Sprint(unrolledDelay.Seconds()))
 	p.send("Late", 0, "delivered", "TIMER_DELAY_SEC", "10") // moves the master's checkpoint past the slave's roll time
 	p.call(protocol.UpdateAndCreateStaticTopic, []byte(`{"bname":"broker-a","epoch":1,"scope":"__global__","topic":"Static","totalQueues":8,"hostedQueues":`+
@@ -121,13 +114,12 @@ func (w *writer) writeTables(p peer) {
 	}
 	p.call(protocol.UpdateAndCreateTopicList, []byte(`{"topicConfigList":[`+strings.Join(topics, ",")+`]}`))
 	p.call(protocol.UpdateAndCreateSubscriptionGroupList, []byte(`{"groupConfigList":[`+strings.Join(groups, ",")+`]}`))
-	saved(1, "rocketd.light", "%LMQ%short")
-	saved(1, "config/lmqConsumerOffset.json", "Parent@patient")
-	saved(1, "config/broadcastClients.json", "listener")
-	saved(2, "config/timerunrolled", "")
+	w.awaitSaved(1, "rocketd.light", "%LMQ%short")
+	w.awaitSaved(1, "config/lmqConsumerOffset.json", "Parent@patient")
+	w.awaitSaved(1, "config/broadcastClients.json", "listener")
+	w.awaitSaved(2, "config/timerunrolled", "")
 	w.await("the slave has the delivered message", func() bool { return peer{w.t, p.client, serverAddr(2)}.end("Late", 0) == 1 })
-	require.NoError(w.t, w.running[2].Stop())
-	delete(w.running, 2)
+	w.stop(2)
 
 	// After a kill, the following changes are only in the commit log and in the journals.
 	p.call(protocol.DeleteTopicInBroker, nil, "topic", "%LMQ%deleted")
@@ -150,7 +142,7 @@ func (w *testbed) requireTables() {
 	for _, file := range []string{"messageRequestMode.json", "messageRequestMode.json.bak"} {
 		require.NoError(t, os.RemoveAll(filepath.Join(w.store(w.dir, 1), "config", file)))
 	}
-	w.start(1)
+	w.startWithoutSlave(1)
 	require.Contains(t, strings.Join(w.nodes[1].problems(), ""), "messageRequestMode.json")
 
 	require.Equal(t, numbered(0, longLightQueue), p.bodies("%LMQ%long"))
@@ -179,22 +171,25 @@ func (w *testbed) requireTables() {
 	require.Equal(t, protocol.PullOffsetMoved, resp.Code)
 
 	w.nodes[1].stop()
-	w.extra = map[int]map[string]string{2: lightKeys("172800")}
-	maps.Copy(w.extra[2], map[string]string{"brokerId": "0", "brokerRole": "ASYNC_MASTER"})
+	w.set(2, lightKeys("172800"))
 	w.clock.Advance(unrolledDelay)
-	w.start(2)
+	w.promote(2)
 	testkit.Eventually(t, func() bool { return slices.Contains(w.at(2).bodies("Late"), "unrolled") }, "the promoted slave delivers the message in timerunrolled")
+}
+
+// knownBrokers returns the name, id and address of each Broker that the NameServer knows.
+func (w *testbed) knownBrokers() (members []string) {
+	var info diagnostics.ClusterInfo
+	require.NoError(w.t, fastjson.Unmarshal(w.at(0).call(protocol.GetBrokerClusterInfo, nil, diagnostics.Field, "true").Body, &info))
+	for _, m := range info.Report.Members {
+		members = append(members, fmt.Sprint(m.Name, " ", m.ID, " ", m.Addr))
+	}
+	return members
 }
 
 // requireNameServerState checks the known Brokers and the dismissed finding, before any Broker has registered.
 func (w *testbed) requireNameServerState() {
-	var info diagnostics.ClusterInfo
-	require.NoError(w.t, fastjson.Unmarshal(w.at(0).call(protocol.GetBrokerClusterInfo, nil, diagnostics.Field, "true").Body, &info))
-	var members []string
-	for _, m := range info.Report.Members {
-		members = append(members, fmt.Sprint(m.Name, " ", m.ID, " ", m.Addr))
-	}
-	require.ElementsMatch(w.t, []string{"broker-a 0 " + serverAddr(1), "broker-a 1 " + serverAddr(2)}, members)
+	require.ElementsMatch(w.t, []string{"broker-a 0 " + serverAddr(1), "broker-a 1 " + serverAddr(2)}, w.knownBrokers())
 	dismissed := doctor.Look(*w.at(0).asker(), nil).Dismissed
 	require.Len(w.t, dismissed, 1)
 	require.Equal(w.t, "no-consumers/idle by operator", dismissed[0].ID+" by "+dismissed[0].By)

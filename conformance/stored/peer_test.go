@@ -4,12 +4,13 @@
 // directory of archives in testdata. The archive of a replica group holds the stores of all members, taken at the same
 // moment.
 //
-// To write the archives of a new release (Linux only, a few minutes), run
+// To write the archives of a new release (Linux with Java and strace, about ten minutes), run
 //
-//	go -C conformance test ./stored -run /write -write CHECKOUT -as NUMBER
+//	go -C conformance test ./stored -timeout 30m -run /write -write CHECKOUT -as NUMBER
 //
 // where CHECKOUT is the absolute path of the release's source tree. The archives in features/ hold POP state, users and
-// the progress of a route, and formats_test.go lists those in formats/.
+// the progress of a route. formats_test.go lists those in formats/, and states_test.go those in states/.
+// The numbers 1 to 5 are the releases 292d53e, 2c98264, 95b2084, 8f41a44 and f15132f1 (0.2.0).
 // Apache RocketMQ wrote those in java/controller/, with -write-controller-mode.
 package stored
 

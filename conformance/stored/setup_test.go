@@ -22,7 +22,7 @@ type setup struct {
 
 	// regions makes two clusters: Broker 1 with NameServer 0, and Broker 2 with NameServer targetNameServer.
 	regions bool
-	// extra holds additional broker.conf keys, by Broker id.
+	// extra holds additional configuration keys, by server id.
 	extra map[int]map[string]string
 }
 
@@ -62,6 +62,7 @@ func (s setup) lines(dir string, id int) map[string]string {
 	}
 	if s.isNameServer(id) {
 		lines["kvConfigPath"] = filepath.Join(dir, map[int]string{0: "names", targetNameServer: "target-names"}[id], "kvConfig.json")
+		maps.Copy(lines, s.extra[id])
 		return lines
 	}
 	maps.Copy(lines, keys)
@@ -85,6 +86,16 @@ func (s setup) lines(dir string, id int) map[string]string {
 	}
 	maps.Copy(lines, s.extra[id])
 	return lines
+}
+
+// set changes keys for a server's next start. It copies extra, which parallel tests share.
+func (s *setup) set(id int, keys map[string]string) {
+	extra, merged := map[int]map[string]string{}, map[string]string{}
+	maps.Copy(extra, s.extra)
+	maps.Copy(merged, s.extra[id])
+	maps.Copy(merged, keys)
+	extra[id] = merged
+	s.extra = extra
 }
 
 // configure writes a configuration file.

@@ -60,10 +60,11 @@ func unpack(t *testing.T, name string) (dir string, written time.Time) {
 			return dir, written
 		}
 		require.NoError(t, err)
+		path := filepath.Join(dir, head.Name)
 		if head.FileInfo().IsDir() {
+			require.NoError(t, os.MkdirAll(path, 0o755))
 			continue
 		}
-		path := filepath.Join(dir, head.Name)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		out, err := os.Create(path)
 		require.NoError(t, err)
@@ -130,8 +131,12 @@ func (w *testbed) requireAll(written time.Time) {
 	if w.voters != "" {
 		begin = 2
 	}
+	var starting []server // together, because a master that was killed waits for its slave
 	for id := begin; id <= w.brokers; id++ {
-		w.start(id)
+		starting = append(starting, w.launch(id))
+	}
+	for _, b := range starting {
+		w.awaitReady(b)
 	}
 	master := w.master()
 	w.requireView(master)

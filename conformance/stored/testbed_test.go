@@ -42,7 +42,8 @@ type testbed struct {
 	network remotingtest.Network
 	client  *remoting.Client
 	checks  atomic.Int32
-	nodes   map[int]*node // by id
+	nodes   map[int]*node   // by id
+	names   *namesrv.Server // the NameServer that started last
 
 	stopVote func() // stops the NameServer's voter; nil if it does not vote
 
@@ -140,6 +141,7 @@ func (w *testbed) startNames(id int) {
 	require.NoError(w.t, err)
 	w.t.Cleanup(w.run(s.Run, log))
 	w.awaitReady(s)
+	w.names = s
 	if cfg.ElectionVoters != "" {
 		w.stopVote = w.run(w.vote(log).Run, log)
 	}
@@ -186,6 +188,31 @@ func (w *testbed) broker(id int, log *serverLog) (b server) {
 // start starts a Broker and waits until it is ready.
 func (w *testbed) start(id int) {
 	w.t.Helper()
+	w.awaitReady(w.launch(id))
+}
+
+// startWithoutSlave starts a master, and skips the time for which crash recovery waits for a slave in slaves.json.
+func (w *testbed) startWithoutSlave(id int) {
+	w.t.Helper()
+	b := w.launch(id)
+	testkit.Eventually(w.t, func() bool {
+		if log := w.nodes[id].String(); strings.Contains(log, "cannot check the slaves") && !strings.Contains(log, "failed to check the slaves") {
+			w.clock.Advance(5 * time.Second)
+		}
+		return isReady(b)
+	}, "the start")
+}
+
+// promote starts a fixed slave as the master.
+func (w *testbed) promote(id int) {
+	w.t.Helper()
+	w.set(id, map[string]string{"brokerId": "0", "brokerRole": "ASYNC_MASTER"})
+	w.start(id)
+}
+
+// launch starts a Broker without waiting for it.
+func (w *testbed) launch(id int) server {
+	w.t.Helper()
 	n := w.nodes[id]
 	if n == nil {
 		n = new(node)
@@ -193,19 +220,21 @@ func (w *testbed) start(id int) {
 	}
 	b := w.broker(id, &n.serverLog)
 	n.stop = w.run(b.Run, &n.serverLog)
-	w.awaitReady(b)
+	return b
 }
 
 func (w *testbed) awaitReady(s server) {
 	w.t.Helper()
-	testkit.Eventually(w.t, func() bool {
-		select {
-		case <-s.Ready():
-			return true
-		default:
-			return false
-		}
-	}, "the start")
+	testkit.Eventually(w.t, func() bool { return isReady(s) }, "the start")
+}
+
+func isReady(s server) bool {
+	select {
+	case <-s.Ready():
+		return true
+	default:
+		return false
+	}
 }
 
 // requireVotersKnown checks that each voter has kept its stored voter list: it must reject a different electionVoters.

@@ -161,7 +161,8 @@ type writer struct {
 	running    map[int]*target.Process
 }
 
-func (w *writer) start(id int) {
+// command returns the command that starts a server.
+func (w *writer) command(id int) *exec.Cmd {
 	w.t.Helper()
 	in := w.Installation
 	in.Home = filepath.Join(w.homes, strconv.Itoa(id))
@@ -170,7 +171,14 @@ func (w *writer) start(id int) {
 	if w.isNameServer(id) {
 		launcher = "mqnamesrv"
 	}
-	p, err := target.Spawn(in.Command(launcher, "-c", w.configure(w.t, w.dir, id)), filepath.Join(in.Home, "out"))
+	return in.Command(launcher, "-c", w.configure(w.t, w.dir, id))
+}
+
+func (w *writer) start(id int) { w.spawn(id, w.command(id)) }
+
+func (w *writer) spawn(id int, cmd *exec.Cmd) {
+	w.t.Helper()
+	p, err := target.Spawn(cmd, filepath.Join(cmd.Dir, "out"))
 	require.NoError(w.t, err)
 	w.running[id] = p
 }
@@ -219,32 +227,35 @@ func (w *writer) begin(client *remoting.Client) peer {
 }
 
 // write creates the archives of a release with the servers built from checkout. Each setup gets one archive after a
-// clean shutdown and one after a kill under load.
+// clean shutdown and one after a kill under load, and each state one archive.
 func write(t *testing.T, checkout, release string) {
 	out, err := filepath.Abs(filepath.Join("testdata", release))
 	require.NoError(t, err)
 	in, err := target.Checkout("")
 	require.NoError(t, err)
 	in.Root = checkout
+	packOne := func(name string, s setup, leave func(w *writer)) {
+		t.Run(name, func(t *testing.T) {
+			w := &writer{t: t, setup: s, Installation: in, dir: t.TempDir(), homes: t.TempDir(), running: map[int]*target.Process{}}
+			defer w.end((*target.Process).Kill)
+			leave(w)
+			require.Empty(t, w.running)
+			archive := filepath.Join(out, name+".tar.gz")
+			require.NoError(t, os.MkdirAll(filepath.Dir(archive), 0o755))
+			w.run("tar", "--sparse", "--hole-detection=raw", "--owner=0", "--group=0", "-czf", archive, "-C", w.dir, ".")
+		})
+	}
 	pack := func(name string, s setup, leave func(w *writer, kill bool)) {
-		for _, end := range []string{"stopped", "killed"} {
-			t.Run(name+"-"+end, func(t *testing.T) {
-				w := &writer{t: t, setup: s, Installation: in, dir: t.TempDir(), homes: t.TempDir(), running: map[int]*target.Process{}}
-				defer w.end((*target.Process).Kill)
-				leave(w, end == "killed")
-				archive := filepath.Join(out, name+"-"+end+".tar.gz")
-				require.NoError(t, os.MkdirAll(filepath.Dir(archive), 0o755))
-				text, err := exec.Command("tar", "--sparse", "--hole-detection=raw", "--owner=0", "--group=0", "-czf", archive, "-C", w.dir, ".").CombinedOutput()
-				require.NoError(t, err, string(text))
-			})
-		}
+		packOne(name+"-stopped", s, func(w *writer) { leave(w, false) })
+		packOne(name+"-killed", s, func(w *writer) { leave(w, true) })
+	}
+	for name, state := range states {
+		packOne("states/"+name, state.setup, func(w *writer) { state.write(w, w.connect()) })
 	}
 	pack("features/regions", regions, (*writer).writeFeatures)
 	for name, format := range formats {
 		pack("formats/"+name, format.setup, func(w *writer, kill bool) {
-			client := remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
-			defer client.Close()
-			format.write(w, peer{w.t, client, serverAddr(1)})
+			format.write(w, w.connect())
 			w.end(map[bool]func(*target.Process) error{false: (*target.Process).Stop, true: (*target.Process).Kill}[kill])
 		})
 	}
@@ -269,6 +280,11 @@ func (w *writer) writeStores(kill bool) {
 				saved, err := os.ReadFile(filepath.Join(w.store(w.dir, id+1), file))
 				return err == nil && strings.Contains(string(saved), text)
 			}, file)
+		}
+	}
+	for id := 1; id <= w.brokers; id++ {
+		if serverAddr(id) == p.addr { // only the master has the filter
+			w.awaitSaved(id, "config/consumerFilter.json", "a > 4")
 		}
 	}
 	p.sendPending()
