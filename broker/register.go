@@ -17,6 +17,7 @@ import (
 	"rocketd/broker/meta"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/run"
+	"rocketd/internal/settings"
 	"rocketd/protocol"
 )
 
@@ -67,6 +68,7 @@ func CheckNameServers(list string) error {
 		host, port, err := net.SplitHostPort(strings.TrimSpace(addr))
 		number, portErr := strconv.ParseUint(port, 10, 16)
 		if errors.Join(err, portErr) != nil || host == "" || number == 0 {
+			list = settings.Hide("namesrvAddr", list)
 			return fmt.Errorf("The Name Server Address[%s] illegal, please set it as follows, \"127.0.0.1:9876;192.168.0.1:9876\"", list) //nolint:staticcheck // Java's text
 		}
 	}

@@ -4,19 +4,12 @@
 
 package doctor
 
-import (
-	"regexp"
-	"sync"
-
-	"rocketd/internal/settings"
-)
-
-var credentialsInURL = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`://[^/\s]*@`) })
+import "rocketd/internal/settings"
 
 // MayHaveSecret reports whether a log line or a key=value pair may contain a secret. The key alone is not enough:
 // Java's socksProxyConfig is JSON with a password, and a URL can contain one.
 func MayHaveSecret(line string) bool {
-	return settings.Secret(line) || credentialsInURL().MatchString(line)
+	return settings.Secret(line) || settings.HasURLSecret(line)
 }
 
 // Mask replaces the values that may contain a secret with asterisks.

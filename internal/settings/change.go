@@ -35,6 +35,7 @@ func CheckChange(p compat.Property, blackLists ...[]string) error {
 
 // Unchanged reports whether key already has this value in cfg. Admin tools send back the whole configuration, including
 // keys that cannot change at run time. It is always false for a secret, so that requests cannot be used to guess one.
+// For the same reason, a URL with credentials matches only in the masked form that Public returns.
 func Unchanged[T any](cfg *T, key, value string) bool {
 	trial := *cfg
 	if Secret(key) || Set(&trial, key, value) != nil {
@@ -42,5 +43,5 @@ func Unchanged[T any](cfg *T, key, value string) bool {
 	}
 	before, _ := Get(cfg, key)
 	after, _ := Get(&trial, key)
-	return before == after
+	return hideInURL(key, before) == after
 }

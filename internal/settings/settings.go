@@ -270,7 +270,7 @@ func Format(cfg any) string {
 
 // Public is like Format but omits secret keys. It is used for responses to clients.
 func Public(cfg any) string {
-	return format(cfg, func(key, value string) (string, bool) { return value, !Secret(key) })
+	return format(cfg, func(key, value string) (string, bool) { return hideInURL(key, value), !Secret(key) })
 }
 
 func format(cfg any, show func(key, value string) (string, bool)) string {
@@ -301,5 +301,5 @@ func Hide(key, value string) string {
 	if Secret(key) {
 		return "******"
 	}
-	return secretAssignment.ReplaceAllString(value, "$1******")
+	return secretAssignment.ReplaceAllString(hideInURL(key, value), "$1******")
 }

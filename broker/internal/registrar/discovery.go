@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/run"
+	"rocketd/internal/settings"
 )
 
 const (
@@ -112,24 +114,28 @@ func (r *Registrar) resolve(ctx context.Context, names []string) (found []string
 }
 
 // queryAddressServer parses the first line of the HTTP response, which has the format of namesrvAddr.
-func (r *Registrar) queryAddressServer(ctx context.Context, url string) ([]string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
+func (r *Registrar) queryAddressServer(ctx context.Context, address string) ([]string, error) {
+	shown := settings.Hide("url", address)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil { // not wrapped: the cause quotes the password
+		return nil, fmt.Errorf("rmqAddressServerDomain: %s is not a valid URL", shown)
 	}
 	resp, err := (&http.Client{Transport: &http.Transport{DialContext: r.deps.Dial, DisableKeepAlives: true}}).Do(req)
 	if err != nil {
+		if failure, ok := errors.AsType[*url.Error](err); ok {
+			failure.URL = shown
+		}
 		return nil, err
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAddressServerBytes))
 	if err = errors.Join(err, resp.Body.Close()); err != nil {
-		return nil, fmt.Errorf("%s: %w", url, err)
+		return nil, fmt.Errorf("%s: %w", shown, err)
 	}
 	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	found := splitAddrs(line)
 	invalid := slices.ContainsFunc(found, func(addr string) bool { _, _, err := net.SplitHostPort(addr); return err != nil })
 	if resp.StatusCode != http.StatusOK || len(found) == 0 || invalid {
-		return nil, fmt.Errorf("%s returned %s and %.100q; expected a list of NameServers such as 10.0.0.1:9876;10.0.0.2:9876", url, resp.Status, line)
+		return nil, fmt.Errorf("%s returned %s and %.100q; expected a list of NameServers such as 10.0.0.1:9876;10.0.0.2:9876", shown, resp.Status, line)
 	}
 	return found, nil
 }
