@@ -195,7 +195,9 @@ func (b *Broker) newAuth(cfg *Config, accounts *access.Accounts) *auth.Service {
 		Accounts: accounts, Guard: g, Authenticate: cfg.AuthenticationEnabled, ConfiguredPasswords: cfg.configuredPasswords(),
 		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.ToldAddr, Log: b.log,
 		FollowsMaster: func() bool { return !b.IsMaster() },
-		SentByReplica: func(c *remoting.Call) (bool, error) { return b.replication.SentByReplica(c) },
+		SignedByReplica: func(ctx context.Context, c *remoting.Call) (bool, error) {
+			return b.replication.SignedByReplica(ctx, c)
+		},
 	}
 }
 
@@ -211,6 +213,9 @@ func accountChange[Req any](b *Broker, check func(c *remoting.Call, req *Req) er
 			}
 		}
 		b.replication.AwaitJoin(ctx)
+		if err := b.replication.AwaitAccountsRestore(ctx); err != nil {
+			return nil, err
+		}
 		return change(ctx, c, req)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/auth"
+	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
@@ -139,16 +140,21 @@ func TestUsersAreReplicatedToSlaves(t *testing.T) {
 func TestUsersAreReplicatedWithoutInternalCredentials(t *testing.T) {
 	for name, initial := range map[string]string{"no users": "", "an initial user": `{"username":"root","password":"secret"}`} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, func(c *Config) { c.InitAuthenticationUser = initial })
-			alice := protocol.UserInfo{Username: "alice", Password: "of-alice", UserType: "Normal", UserStatus: "enable"}
-			require.NoError(t, p.master.auth.Accounts.Create(alice, false))
-			p.until("the slave replicates the user", func() bool { user, _ := p.slave.auth.Accounts.User("alice"); return user == alice })
+			withVirtualTime(t, func(t *testing.T) {
+				p := newSyncPair(t, func(c *Config) { // without a NameServer
+					c.InitAuthenticationUser = initial
+					if c.BrokerID != 0 {
+						c.BindAddress = dialerHost
+					}
+				})
+				alice := protocol.UserInfo{Username: "alice", Password: "of-alice", UserType: "Normal", UserStatus: "enable"}
+				require.NoError(t, p.master.auth.Accounts.Create(alice, false))
+				testkit.Eventually(t, func() bool { user, _ := p.slave.auth.Accounts.User("alice"); return user == alice }, "the slave replicates the user")
 
-			client := dial(t, p.master, "10911") // on the slave's host
-			require.NotContains(t, string(client.call(protocol.AuthListUser, "", "").Body), alice.Password)
-			if initial != "" {
+				client := dial(t, p.master, "10911") // on the slave's host
+				require.NotContains(t, string(client.call(protocol.AuthListUser, "", "").Body), alice.Password)
 				require.NotContains(t, string(client.call(protocol.AuthListUser, "rocketdReplica=true", "").Body), alice.Password)
-			}
+			})
 		})
 	}
 }

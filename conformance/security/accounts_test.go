@@ -166,3 +166,30 @@ func TestMetricsNeedALoginAndHealthNone(t *testing.T) {
 		})
 	}
 }
+
+func TestS12AnUnsignedRequestFromAReplicasHostGetsNoPassword(t *testing.T) {
+	c := start(t, target.Options{})
+	slave, err := c.AddSlave(target.Binary, nil)
+	require.NoError(t, err)
+	anonymous.mustCall(t, c.Broker, protocol.AuthCreateUser, "username=admin", `{"password":"secret-of-admin","userType":"Super"}`)
+	requirePassword := func(s *target.Server) {
+		until(t, s.Addr+" has the password", func() bool {
+			return strings.Contains(string(admin.call(t, s, protocol.AuthListUser, "", "").Body), secretOf)
+		})
+	}
+	requirePassword(slave)
+	for _, s := range []*target.Server{c.Broker, slave} {
+		for _, code := range []int32{protocol.AuthListUser, protocol.AuthGetUser} {
+			require.NotContains(t, string(anonymous.call(t, s, code, "username=admin rocketdReplica=true", "").Body), secretOf)
+		}
+	}
+
+	require.NoError(t, c.Broker.Stop())
+	files, _ := filepath.Glob(filepath.Join(c.StoreDir(), "config", "accounts.*"))
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		require.NoError(t, os.Remove(file))
+	}
+	require.NoError(t, c.Broker.Start())
+	requirePassword(c.Broker)
+}

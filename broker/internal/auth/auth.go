@@ -6,6 +6,7 @@
 package auth
 
 import (
+	"context"
 	"errors"
 
 	"github.com/rs/zerolog"
@@ -26,8 +27,8 @@ type Service struct {
 	ConfiguredPasswords []string
 	// FollowsMaster reports whether this Broker is a slave, which also replicates users and ACLs from its master.
 	FollowsMaster func() bool
-	// SentByReplica reports whether a request appears to come from another Broker of the replica group.
-	SentByReplica func(c *remoting.Call) (bool, error)
+	// SignedByReplica reports whether another Broker of the replica group has signed a request with its random key.
+	SignedByReplica func(ctx context.Context, c *remoting.Call) (bool, error)
 
 	PlainFiles   *plain.Files // the ACL 1.0 files; enforced if Guard.Plain is set
 	MigratePlain bool

@@ -20,8 +20,7 @@ import (
 
 func newService(t *testing.T, authenticate bool) *Service {
 	accounts := access.NewAccounts(&table.File{Path: "/config/accounts.json", FS: vfs.NewMem(), Clock: clockwork.NewFakeClock()})
-	s := &Service{Accounts: accounts, Guard: &access.Guard{Accounts: accounts}, Authenticate: authenticate, FollowsMaster: func() bool { return false },
-		SentByReplica: func(*remoting.Call) (bool, error) { return false, nil }}
+	s := &Service{Accounts: accounts, Guard: &access.Guard{Accounts: accounts}, Authenticate: authenticate, FollowsMaster: func() bool { return false }}
 	require.NoError(t, s.CreateMissing([]protocol.UserInfo{
 		{Username: "root", Password: "of-root", UserType: access.SuperUser},
 		{Username: "admin", Password: "of-admin", UserType: access.SuperUser},

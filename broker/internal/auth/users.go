@@ -128,23 +128,14 @@ func (s *Service) maySeePasswords(req *protocol.Command) bool {
 	return s.Guard.SignedBySuper(req)
 }
 
-// maskPasswords hides the users' passwords unless the sender may see them. The replicas of a Broker without authentication
-// and without configured users cannot sign, and get the passwords without a signature.
-func (s *Service) maskPasswords(c *remoting.Call, users []protocol.UserInfo) error {
-	if inneruser.IsSelf(c.Peer()) {
-		return nil
-	}
-	if s.Enforcer() == nil && len(s.ConfiguredPasswords) == 0 {
-		if replica, err := s.SentByReplica(c); replica || err != nil {
-			return err
-		}
-	}
-	if !s.maySeePasswords(c.Request()) {
+// maskPasswords hides the users' passwords unless the sender may see them.
+func (s *Service) maskPasswords(c *remoting.Call, users ...protocol.UserInfo) []protocol.UserInfo {
+	if !inneruser.IsSelf(c.Peer()) && !s.maySeePasswords(c.Request()) {
 		for i := range users {
 			users[i].Password = protocol.HiddenPassword
 		}
 	}
-	return nil
+	return users
 }
 
 // GetUser serves AUTH_GET_USER.
@@ -157,15 +148,11 @@ func (s *Service) GetUser(_ context.Context, c *remoting.Call, h *protocol.UserH
 	if !ok {
 		return nil, nil
 	}
-	users := []protocol.UserInfo{user}
-	if err := s.maskPasswords(c, users); err != nil {
-		return nil, err
-	}
-	return nil, c.SetJSONBody(users[0])
+	return nil, c.SetJSONBody(s.maskPasswords(c, user)[0])
 }
 
 // ListUsers serves AUTH_LIST_USER.
-func (s *Service) ListUsers(_ context.Context, c *remoting.Call, h *protocol.UserFilterHeader) (*protocol.Empty, error) {
+func (s *Service) ListUsers(ctx context.Context, c *remoting.Call, h *protocol.UserFilterHeader) (*protocol.Empty, error) {
 	c.SetStatus(protocol.Success, rpc.UnsetRemark)
 	if _, asked := c.Request().Field(rpc.ExtUserDeleted); asked {
 		return nil, c.SetJSONBody(s.Accounts.HasDeletedUser())
@@ -174,10 +161,15 @@ func (s *Service) ListUsers(_ context.Context, c *remoting.Call, h *protocol.Use
 	if len(users) == 0 {
 		return nil, nil
 	}
-	if err := s.maskPasswords(c, users); err != nil {
-		return nil, err
+	if s.Enforcer() == nil && len(s.ConfiguredPasswords) == 0 { // the replicas share no password
+		switch replica, err := s.SignedByReplica(ctx, c); {
+		case err != nil:
+			return nil, err
+		case replica:
+			return nil, c.SetJSONBody(users)
+		}
 	}
-	return nil, c.SetJSONBody(users)
+	return nil, c.SetJSONBody(s.maskPasswords(c, users...))
 }
 
 // Grant serves AUTH_CREATE_ACL and AUTH_UPDATE_ACL, which are equivalent. A subject in the body overrides the header's.

@@ -19,16 +19,12 @@ import (
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
-	"rocketd/remoting"
 )
 
 const (
 	// joinTimeout is how long a new master delays its registration for the first attempt to copy the accounts.
 	joinTimeout       = 3 * time.Second
 	joinRetryInterval = 5 * time.Second
-	// replicaField marks the AUTH_LIST_USER of a replica, which needs the passwords. Its value is the sender's end of
-	// its HA connection, if it is a slave.
-	replicaField = "rocketdReplica"
 )
 
 // replaceAccounts replaces this slave's users and ACLs with the master's. users is the master's AUTH_LIST_USER
@@ -87,30 +83,11 @@ func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users 
 	}
 	req := request(protocol.AuthListUser)
 	req.SetField(replicaField, cmp.Or(haAddr, "true"))
-	if n.cfg.Credentials.AccessKey != "" {
-		n.cfg.Credentials.Sign(req)
-	}
+	n.credentials.Sign(req)
 	if users, err = n.fetch(ctx, addr, req); err != nil {
 		return access.Copy{}, err
 	}
 	return access.ReadCopy(users, acls)
-}
-
-// SentByReplica reports whether a request says that it is a replica's, and comes from the host of a connected slave or of
-// this slave's master. That is no authentication. A slave that has just lost its HA connection gets an error, because
-// it would otherwise confirm a metadata version without the new users.
-func (m *Manager) SentByReplica(c *remoting.Call) (bool, error) {
-	haAddr, marked := c.Request().Field(replicaField)
-	if !marked {
-		return false, nil
-	}
-	sender := rpc.Host(c.RemoteAddr())
-	isSender := func(addr string) bool { return sender != "" && rpc.Host(addr) == sender }
-	known := m.slave != nil && isSender(m.slave.masterAddr()) || slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return isSender(s.Addr) })
-	if !known && isSender(haAddr) {
-		return false, protocol.Errorf(protocol.SystemBusy, "the slave's HA connection is not established")
-	}
-	return known, nil
 }
 
 func (n *node) setAccounts(theirs access.Copy) error {
@@ -213,6 +190,13 @@ func (n *node) restoreAccounts(ctx context.Context, addr string) error {
 	theirs, err := n.fetchAccounts(ctx, addr)
 	if err == nil {
 		err = n.fetchUserDeleted(ctx, addr, theirs)
+	}
+	if err == nil && slices.ContainsFunc(theirs.Users, lacksPassword) {
+		if len(n.ha.Slaves()) == 0 {
+			return errors.New("the slave hides its users' passwords until it has connected to this master")
+		}
+		n.Log.Warn().Str("slave", addr).Msg("the slave hides its users' passwords from this master, so these users are lost; " +
+			"create them again, and give all Brokers the same innerClientAuthenticationCredentials")
 	}
 	switch {
 	case err == nil:

@@ -135,7 +135,7 @@ func (n *node) callChunked(ctx context.Context, addr string, req *protocol.Comma
 		}
 		// sign again, so that the signature covers the added fields
 		if _, signed := req.Field(protocol.ExtSignature); signed {
-			n.cfg.Credentials.Sign(next)
+			n.credentials.Sign(next)
 		}
 		resp, err := n.Cluster.Call(ctx, addr, next)
 		if err != nil {

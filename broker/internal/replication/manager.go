@@ -144,6 +144,10 @@ type node struct {
 	leases         leaseState
 	online         chan struct{} // closed when the Broker may deliver messages and register with the NameServers
 
+	credentials     remoting.Credentials // cfg.Credentials, or else a random key (dialback.go)
+	verifiedAddrs   sync.Map             // the address by broker id, so that a repeated dialback needs no NameServer
+	accountsOnSlave atomic.Bool          // a slave has provided all lost files except the accounts
+
 	lightOffsetsWarning sync.Once // see warnOfMissingLightOffsets
 }
 
@@ -164,7 +168,7 @@ type Manager struct {
 
 // New returns a Manager without doing I/O. epoch is nil without automatic failover.
 func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
-	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker()}
+	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker(), credentials: replicaCredentials(&cfg)}
 	m := &Manager{node: n, createdMs: n.Clock.Now().UnixMilli()}
 	n.tables = m.replicatedTables()
 	n.ha = ha.NewMaster(replicableLog{n}, n.haSettings, n.Clock, n.HALog, func() {

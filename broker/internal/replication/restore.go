@@ -26,6 +26,8 @@ import (
 const (
 	restoreInterval  = time.Second // how often a running master with lost files checks for a slave
 	findSlaveTimeout = 3 * time.Second
+	// accountsRestoreTimeout is how long an account change waits for a running slave to reconnect.
+	accountsRestoreTimeout = 30 * time.Second
 )
 
 // RestoreMetadata restores a static master's lost metadata files from a slave. Call it after loading the metadata and
@@ -42,7 +44,9 @@ func (m *Manager) RestoreMetadata(ctx context.Context) error {
 	if err := m.Manifest.Save(); err != nil { // record the loss before newly written files hide it
 		return err
 	}
-	switch restored, err := m.restoreFromAnySlave(ctx, m.checkSameLog); {
+	restored, err := m.restoreFromAnySlave(ctx, m.checkSameLog)
+	lost = m.Manifest.Lost()
+	switch {
 	case restored:
 	case ctx.Err() != nil:
 		return fmt.Errorf("stopped before the lost metadata was restored from a slave: %w", ErrStopped)
@@ -65,6 +69,20 @@ func (n *node) restoreWhenSlaveConnects(ctx context.Context) error {
 		if _, err := n.restoreFromAnySlave(ctx, n.awaitReplicating); err != nil && ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
 			n.Log.Warn().Err(err).Msg("this master failed to restore its lost metadata files from a slave; retrying. Metadata replication to the slaves is paused until the restore succeeds")
+		}
+	}
+	return nil
+}
+
+// AwaitAccountsRestore waits for the restore of accounts from a running slave, which a new user on this master would cancel.
+func (m *Manager) AwaitAccountsRestore(ctx context.Context) error {
+	for start := m.Clock.Now(); m.accountsOnSlave.Load() && len(m.Manifest.Lost()) > 0; {
+		if run.Sleep(ctx, m.Clock, restoreInterval); ctx.Err() != nil {
+			return protocol.Errorf(protocol.SystemBusy, "this master is still restoring its users from a slave: retry")
+		}
+		if m.Clock.Since(start) >= accountsRestoreTimeout {
+			m.accountsOnSlave.Store(false)
+			break
 		}
 	}
 	return nil
@@ -114,10 +132,18 @@ func (n *node) restoreFrom(ctx context.Context, addr string) error {
 		return err
 	}
 	lost := n.Manifest.Lost()
+	var accountsErr error
 	for _, name := range lost {
-		if err := n.mergeFile(ctx, addr, name); err != nil {
+		if err := n.mergeFile(ctx, addr, name); name == AccountsFile {
+			accountsErr = err
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+	}
+	if accountsErr != nil { // a slave cannot dial back to a master that is starting, and the other files must not wait for that
+		n.accountsOnSlave.Store(true)
+		n.Manifest.setLost([]string{AccountsFile})
+		return errors.Join(fmt.Errorf("%s: %w", AccountsFile, accountsErr), n.Manifest.Save())
 	}
 	n.Manifest.setLost(nil)
 	n.Log.Warn().Str("slave", addr).Strs("files", lost).Msg("this master has restored the lost metadata files of its config directory from a slave")

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// dialback.go: authenticates the replicas of a group without configured credentials, so that they can replicate passwords.
+// A replica signs AUTH_LIST_USER with a random key that only it knows. The receiver connects to the replica's registered
+// address and lets it verify the signature, as in XMPP's server dialback. Deviation: LEDGER.md, access-passwords.
+
+package replication
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"rocketd/broker/ha"
+	"rocketd/compat/fastjson"
+	"rocketd/internal/rpc"
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+const (
+	// replicaField marks the AUTH_LIST_USER of a replica, which needs the passwords. Its value is the sender's end of
+	// its HA connection, if it is a slave.
+	replicaField = "rocketdReplica"
+	// dialbackField marks an AUTH_LIST_USER whose body has the fields of a request to verify. The response is true or false.
+	dialbackField = "rocketdDialback"
+	// replicaKeyPrefix and the broker id are the AccessKey of a random key.
+	replicaKeyPrefix = "rocketd-replica-"
+	// replicaLookupTimeout leaves time for the dialback before the replica's request times out.
+	replicaLookupTimeout = 2 * time.Second
+)
+
+// replicaCredentials returns the credentials with which a Broker requests passwords.
+func replicaCredentials(cfg *Config) remoting.Credentials {
+	if cfg.Credentials.AccessKey != "" {
+		return cfg.Credentials
+	}
+	return remoting.Credentials{AccessKey: replicaKeyPrefix + strconv.FormatInt(cfg.BrokerID, 10), SecretKey: rand.Text()}
+}
+
+// SignedByReplica reports whether a connected slave, or this slave's master, has signed a request. If that cannot be
+// decided yet, the error makes the sender retry: it would otherwise confirm a metadata version without the new users.
+func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, error) {
+	haAddr, marked := c.Request().Field(replicaField)
+	if !marked {
+		return false, nil
+	}
+	sender := rpc.Host(c.RemoteAddr())
+	isSender := func(addr string) bool { return sender != "" && rpc.Host(addr) == sender }
+	fromMaster := m.slave != nil && isSender(m.slave.masterAddr())
+	fromSlave := slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return isSender(s.Addr) })
+	accessKey, _ := c.Request().Field(protocol.ExtAccessKey)
+	number, hasRandomKey := strings.CutPrefix(accessKey, replicaKeyPrefix)
+	switch {
+	case !fromMaster && !fromSlave && isSender(haAddr):
+		return false, protocol.Errorf(protocol.SystemBusy, "the slave's HA connection is not established")
+	case fromMaster && accessKey == "": // a master of release 0.2.0 would complete its restore without the users
+		return false, protocol.Errorf(protocol.SystemBusy, "passwords are sent only in response to a signed request: upgrade the master")
+	case !fromMaster && !fromSlave, !hasRandomKey:
+		return false, nil
+	}
+	id, err := strconv.ParseInt(number, 10, 64)
+	if err == nil {
+		err = m.dialBack(ctx, id, m.replicaAddr(ctx, id, sender), c.Request())
+	}
+	if err != nil {
+		return false, protocol.Errorf(protocol.SystemBusy, "failed to verify the replica's signature: %v; "+
+			"if this persists, give all Brokers the same innerClientAuthenticationCredentials", err)
+	}
+	return true, nil
+}
+
+// dialBack returns nil if the replica at addr confirms that it has signed req.
+func (m *Manager) dialBack(ctx context.Context, id int64, addr string, req *protocol.Command) (err error) {
+	query := request(protocol.AuthListUser)
+	query.SetField(dialbackField, "true")
+	if query.Body, err = fastjson.Marshal(req.Fields); err != nil {
+		return err
+	}
+	resp, err := m.Cluster.Call(ctx, addr, query)
+	if err == nil && string(resp.Body) != "true" {
+		err = errors.New(addr + " has not signed the request")
+	}
+	if err != nil {
+		m.verifiedAddrs.Delete(id) // the replica may have moved
+		return err
+	}
+	m.verifiedAddrs.Store(id, addr)
+	return nil
+}
+
+// replicaAddr returns a replica's registered address, or else this Broker's port on the replica's host, so that a NameServer
+// outage does not stop replication. The request never supplies the address: any client could name its own listener.
+func (m *Manager) replicaAddr(ctx context.Context, id int64, host string) string {
+	if id == 0 && m.slave != nil {
+		return m.slave.masterAddr()
+	}
+	if addr, ok := m.verifiedAddrs.Load(id); ok {
+		return addr.(string)
+	}
+	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, replicaLookupTimeout)
+	defer cancel()
+	if members, err := m.Cluster.AllMembers(ctx); err == nil && members[id] != "" {
+		return members[id]
+	}
+	own := m.Addr()
+	return net.JoinHostPort(host, own[strings.LastIndexByte(own, ':')+1:])
+}
+
+// WithDialback lets the handler of AUTH_LIST_USER also verify this Broker's own signatures.
+func WithDialback[Req, Resp any](m *Manager, serve remoting.Handler[Req, Resp]) remoting.Handler[Req, Resp] {
+	return func(ctx context.Context, c *remoting.Call, req *Req) (*Resp, error) {
+		if _, marked := c.Request().Field(dialbackField); !marked {
+			return serve(ctx, c, req)
+		}
+		var signed protocol.Command
+		if err := rpc.DecodeBody(c.Request(), &signed.Fields); err != nil {
+			return nil, err
+		}
+		hasRandomKey := m.cfg.Credentials.AccessKey == "" // the response must not help to guess a configured password
+		return nil, c.SetJSONBody(hasRandomKey && remoting.Signed(&signed, m.credentials.SecretKey))
+	}
+}
