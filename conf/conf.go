@@ -218,6 +218,9 @@ func (f *file) unknown(targets []any) []UnknownKey {
 func unsupportedWarning(p compat.Property) (text string, fatal bool) {
 	promise, known := javakeys.Promises[p.Key]
 	value := intended(p.Value, numberTrailer)
+	if !known && settings.Protects(p.Key, value) && slices.Contains(javakeys.Ignored(), p.Key) { // any other key is reported as unknown
+		return p.Key + " is a security setting that has no effect in this file", false
+	}
 	harmless := func(v string) bool { return strings.EqualFold(v, value) }
 	if !known || value == "" || slices.ContainsFunc(strings.Fields(promise.Harmless), harmless) {
 		return "", false

@@ -84,11 +84,13 @@ plain
 		},
 		Ignored: []string{"storePathIndex", "tls.server.mode", "useEpollNativeSelector"},
 		Warnings: []string{
+			path + ":13: tls.server.mode is a security setting that has no effect in this file",
 			path + ":5: brokerId occurs 2 times, this last one counts",
 			path + ":8: autoCreateTopicEnable=yes: neither true nor false, counts as false",
 			path + ":14: deleteWhen=${hour}: ${…} is a part of the value, as with Java: variables are not expanded",
 		},
 		Problems: []string{
+			path + ":13: tls.server.mode is a security setting that has no effect in this file",
 			path + ":5: brokerId occurs 2 times",
 			path + ":8: autoCreateTopicEnable=yes: neither true nor false",
 			path + ":14: deleteWhen=${hour}: ${…} is a part of the value, as with Java: variables are not expanded",

@@ -129,6 +129,9 @@ func (c *Config) checkUnsupported(m jsonMember, set []string) (warning string, e
 		return m.key + " has no effect: " + feature.reason, nil
 	}
 	if slices.Contains(javaOnlyKeys, m.key) {
+		if settings.Protects(m.key, m.value) {
+			return m.key + " is a security setting that has no effect in this file", nil
+		}
 		return "", nil
 	}
 	switch meant := settings.MissedSecurityKey(c, m.key, m.value); {

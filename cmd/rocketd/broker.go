@@ -191,7 +191,7 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 	o.sources.mark("BROKER_ADDR", &cfg)
 	p.java.applyDefaults(&cfg)
 	defaults := cfg
-	err = errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p), p.java.applyOverrides(&cfg), p.applyTLS(&cfg.TLSConfig))
+	err = errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p, o.extraTargets()...), p.java.applyOverrides(&cfg), p.applyTLS(&cfg.TLSConfig))
 	if err != nil && p.dryRun == nil { // a dry run continues, to find the other problems
 		return cfg, false, err
 	}
@@ -218,11 +218,17 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 		shown.BrokerIP1 = thisHost().IP
 	}
 	if o.print(&shown) {
+		for _, target := range o.extraTargets() {
+			o.print(target)
+		}
 		return cfg, true, nil
 	}
 	p.forceMasterID(&cfg)
 	if text := cfg.TooLong(); text != "" {
 		p.warn(text)
+	}
+	for _, target := range o.extraTargets() {
+		err = errors.Join(err, p.checkMisplacedSecurity(target, args))
 	}
 	return cfg, false, errors.Join(err, broker.CheckNameServers(cfg.NamesrvAddr), p.checkMisplacedSecurity(&cfg, args))
 }

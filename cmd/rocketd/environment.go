@@ -139,8 +139,8 @@ func readValueFile(path string, secret bool) (string, error) {
 	return value, nil
 }
 
-// checkEnvironment warns about variables that are not a key of any server, and fails if one is a misspelled security key.
-// The targets must be loaded.
+// checkEnvironment warns about variables that are not a key of any server, or are a security key of another server. It
+// fails if one is a misspelled security key. The targets must be loaded.
 func checkEnvironment(warn func(string), targets ...any) error {
 	variables := envVariables()
 	if len(variables) == 0 {
@@ -158,6 +158,10 @@ func checkEnvironment(warn func(string), targets ...any) error {
 			}
 		}
 		if key, _ := v.keyIn(all); key != "" { // several servers often share one environment
+			// Only a Broker with a Proxy reads brokerConfigPath, and it has done so before its targets were loaded.
+			if settings.Protects(key, v.value) && key != "brokerConfigPath" {
+				warn(v.name + ": " + key + " is a security setting that has no effect on this server")
+			}
 			continue
 		}
 		if key, _ := v.keyIn(javakeys.Ignored(targets...)); key != "" {

@@ -68,7 +68,8 @@ func (o javaOptions) unsupported() (definitions []string) {
 		_, known := propertyEnvVars[name]
 		serverProperty := strings.HasPrefix(name, "rocketmq.") && !strings.HasPrefix(name, "rocketmq.client.")
 		unknownTLS := strings.HasPrefix(name, "tls.") && !settings.Has(certs.TLSConfig{}, name)
-		if (serverProperty || unknownTLS) && !known && !slices.Contains(configProperties, name) {
+		misplaced := settings.Protects(name, value) && !settings.Has(certs.TLSConfig{}, name)
+		if (serverProperty || unknownTLS || misplaced) && !known && !slices.Contains(configProperties, name) {
 			definitions = append(definitions, "-D"+settings.Show(name, value))
 		}
 	}
@@ -79,6 +80,16 @@ func (o javaOptions) unsupported() (definitions []string) {
 func (o javaOptions) warnings() (texts []string) {
 	for _, definition := range o.unsupported() {
 		texts = append(texts, definition+" in JAVA_OPT or JAVA_OPT_EXT has no effect in rocketd")
+	}
+	return texts
+}
+
+// routeWarnings names the TLS properties, which all servers but `rocketd route` apply.
+func (o javaOptions) routeWarnings() (texts []string) {
+	for _, key := range keysOf(certs.TLSConfig{}) {
+		if settings.Protects(key, o[key]) {
+			texts = append(texts, "-D"+key+" in JAVA_OPT or JAVA_OPT_EXT has no effect on a route: use fromTlsConfigFile and toTlsConfigFile")
+		}
 	}
 	return texts
 }

@@ -84,8 +84,11 @@ func namesrvCommand() *cobra.Command {
 func (p *process) startNameServer(g *run.Group, cfg namesrv.Config, w *web.Server, embedded *controller.Server) (*namesrv.Server, error) {
 	cfg.Serialize = p.serialize
 	logServerLimits(p.memoryLog("namesrv"), &cfg.ServerConfig)
-	n, err := namesrv.New(cfg, namesrv.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: p.log, Metrics: w.Metrics(),
-		Listen: p.listenFor("NameServer requests")})
+	listen := p.listenFor(namesrvPurpose)
+	if p.hasBroker {
+		listen = p.listenWithLoopback
+	}
+	n, err := namesrv.New(cfg, namesrv.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: p.log, Metrics: w.Metrics(), Listen: listen})
 	if err != nil {
 		return nil, err
 	}

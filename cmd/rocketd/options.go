@@ -31,6 +31,7 @@ type options struct {
 	proxyFile      string
 	proxyMode      string
 	ephemeral      bool
+	standalone     *standaloneKeys // nil for the other commands
 	sources        sources
 	proxyConfig    *proxyConfig // the contents of rmq-proxy.json; nil until loaded
 }
@@ -144,7 +145,7 @@ func (o *options) print(cfg any) bool {
 	case o.printImportant:
 		for _, key := range importantKeys {
 			if value, ok := settings.Get(cfg, key); ok {
-				fmt.Println(key + "=" + value)
+				fmt.Println(settings.Show(key, value))
 			}
 		}
 	default:
@@ -170,6 +171,10 @@ func warnIgnoredArgs(args []string) {
 			}
 			return
 		}
+		arg = settings.Hide("", arg)
+		if key, value, assigns := strings.Cut(arg, "="); assigns {
+			arg = settings.Show(key, value)
+		}
 		fmt.Fprintf(os.Stderr, "warning: %q is ignored: put settings into the file passed with -c\n", arg)
 	}
 }
@@ -193,4 +198,15 @@ func (p *process) checkMisplacedSecurity(cfg any, args []string) error {
 		}
 	}
 	return nil
+}
+
+// warnOverriddenSecurity warns about the security keys in the file of a Proxy or route that runs inside a Broker, and
+// therefore uses the Broker's values.
+func (p *process) warnOverriddenSecurity(file string, cfg, brokerConfig any) {
+	for _, key := range settings.SecurityKeys() {
+		value, _ := settings.Get(cfg, key)
+		if used, shared := settings.Get(brokerConfig, key); shared && used != value && settings.Protects(key, value) {
+			p.warn(key + " in " + file + " has no effect: set it in broker.conf")
+		}
+	}
 }

@@ -23,9 +23,10 @@ import (
 
 // Descriptions of ports, as printed in the "Listening on … for …" lines at startup.
 const (
-	httpPurpose = "health checks and metrics"
-	grpcPurpose = "gRPC clients"
-	raftPurpose = "master election (Raft)"
+	httpPurpose    = "health checks and metrics"
+	namesrvPurpose = "NameServer requests"
+	grpcPurpose    = "gRPC clients"
+	raftPurpose    = "master election (Raft)"
 )
 
 type listenFunc = func(network, addr string) (net.Listener, error)
@@ -96,14 +97,18 @@ func (p *process) listenFor(purpose string) listenFunc {
 			return nil, err
 		}
 		host, _, _ := net.SplitHostPort(addr)
-		p.ports.mu.Lock()
-		defer p.ports.mu.Unlock()
-		if p.ports.purposes == nil {
-			p.ports.purposes = map[string]string{}
-		}
-		p.ports.purposes[net.JoinHostPort(cmp.Or(host, "0.0.0.0"), strconv.Itoa(portOf(l.Addr().String())))] = purpose
+		p.ports.record(net.JoinHostPort(cmp.Or(host, "0.0.0.0"), strconv.Itoa(portOf(l.Addr().String()))), purpose)
 		return l, nil
 	}
+}
+
+func (o *openPorts) record(addr, purpose string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.purposes == nil {
+		o.purposes = map[string]string{}
+	}
+	o.purposes[addr] = purpose
 }
 
 // brokerListen returns the Broker's net.Listen, which describes each port (clients, replication, Raft) by its number.
@@ -127,7 +132,7 @@ func (p *process) brokerListen(cfg *broker.Config) listenFunc {
 func (p *process) announcePorts() {
 	p.ports.mu.Lock()
 	defer p.ports.mu.Unlock()
-	byPort := func(a, b string) int { return cmp.Compare(portOf(a), portOf(b)) }
+	byPort := func(a, b string) int { return cmp.Or(cmp.Compare(portOf(a), portOf(b)), cmp.Compare(a, b)) }
 	for _, addr := range slices.SortedFunc(maps.Keys(p.ports.purposes), byPort) {
 		p.announce("Listening on " + addr + " for " + p.ports.purposes[addr])
 	}

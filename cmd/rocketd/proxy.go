@@ -179,6 +179,8 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 	if cfg.EnableACL && !b.Config().ACLEnable && !b.Config().AuthenticationEnabled {
 		return errors.New("enableACL=true in rmq-proxy.json: set aclEnable in broker.conf, where it applies to all clients")
 	}
+	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.AccessConfig, b.Config())
+	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.ExporterConfig, b.Config())
 	cfg.TLS, cfg.Door = b.Config().TLSConfig, b.Config().Door
 	if cfg.MaxConnections != defaultProxyConfig().MaxConnections || cfg.MaxConnectionsPerAddress != 0 || cfg.ProxyProtocolTrustedAddresses != "" {
 		p.warn("serverMaxConnections, serverMaxConnectionsPerAddress and proxyProtocolTrustedAddresses in rmq-proxy.json have no effect: set them in broker.conf")

@@ -63,6 +63,7 @@ func serveRoute(file string) (err error) {
 	}
 	p := startProcess("route_"+cfg.Name(), routeGCPercent)
 	defer p.end(&err)
+	p.warnAll(p.java.routeWarnings())
 	w := web.New(p.log)
 	r, err := p.newRoute(cfg, exporter.Labels(cfg.To, "route", thisHost().Name), w)
 	if err != nil {
@@ -150,10 +151,12 @@ func (p *process) brokerRoutes(b *broker.Config, brokerFile string, w *web.Serve
 			return nil, fmt.Errorf("routes=%s: no file matches %s", b.RouteFiles, pattern)
 		}
 		for _, file := range found {
-			cfg, err := route.Load(file, new(web.DefaultExporterConfig())) // the environment is the Broker's
+			exporter := web.DefaultExporterConfig()
+			cfg, err := route.Load(file, &exporter) // the environment is the Broker's
 			if err != nil {
 				return nil, err
 			}
+			p.warnOverriddenSecurity(file, &exporter, b)
 			if other, duplicate := files[cfg.Name()]; duplicate {
 				return nil, fmt.Errorf("%s and %s both define a route from %s to %s: put their topics into one file", other, file, cfg.From, cfg.To)
 			}

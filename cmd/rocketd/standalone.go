@@ -24,13 +24,26 @@ import (
 	"rocketd/web"
 )
 
+// standaloneKeys are the NameServer keys that standalone reads in addition to the Broker's.
+type standaloneKeys struct {
+	AuthenticationEnabled bool `conf:"namesrvAuthenticationEnabled,static"`
+}
+
+// extraTargets returns the structs besides the Broker's that the configuration file and the environment fill.
+func (o *options) extraTargets() []any {
+	if o.standalone == nil {
+		return nil
+	}
+	return []any{o.standalone}
+}
+
 func standaloneCommand() *cobra.Command {
-	o := options{proxy: proxyIfPortFree}
+	o := options{proxy: proxyIfPortFree, standalone: new(standaloneKeys)}
 	cmd := &cobra.Command{Use: "standalone", Short: "Run a NameServer and a Broker in one process", Args: cobra.ArbitraryArgs}
 	o.bindBroker(cmd, "standalone")
 	cmd.Flags().BoolVar(&o.ephemeral, "ephemeral", false, "")
 	_ = cmd.Flags().MarkHidden("ephemeral") // brokerHelpFooter describes it
-	cmd.RunE = func(_ *cobra.Command, args []string) error { return o.serveBroker(args, embeddedNameServerConfig) }
+	cmd.RunE = func(_ *cobra.Command, args []string) error { return o.serveBroker(args, o.standalone.nameServerConfig) }
 	return cmd
 }
 
@@ -72,9 +85,9 @@ func isThisMachine(host string) bool {
 	return err == nil && slices.ContainsFunc(hostNetworks(), func(n broker.HostNetwork) bool { return n.Addr.Addr() == ip.Unmap() })
 }
 
-// embeddedNameServerConfig returns the configuration of the in-process NameServer, which listens on the Broker's
+// nameServerConfig returns the configuration of the in-process NameServer, which listens on the Broker's
 // bindAddress, and on the port of its first NameServer address.
-func embeddedNameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
+func (k *standaloneKeys) nameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
 	namesrvConfig := namesrv.DefaultConfig()
 	if cfg.NamesrvAddr == "" {
 		cfg.NamesrvAddr = net.JoinHostPort("127.0.0.1", strconv.Itoa(int(namesrvConfig.ListenPort)))
@@ -86,6 +99,14 @@ func embeddedNameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
 		cfg.NamesrvAddr = net.JoinHostPort(host, strconv.Itoa(port)) + cfg.NamesrvAddr[len(first):]
 	}
 	namesrvConfig.ListenPort = int32(port)
+	namesrvConfig.AccessSettings = namesrv.AccessSettings{
+		AuthenticationEnabled:     k.AuthenticationEnabled,
+		AuthenticationDryRun:      cfg.AuthenticationDryRun,
+		InnerClientCredentials:    cfg.InnerClientCredentials,
+		InnerAlternateCredentials: cfg.InnerAlternateCredentials,
+		InitAuthenticationUser:    cfg.InitAuthenticationUser,
+	}
+	namesrvConfig.ConfigBlackList += ";" + cfg.ConfigBlackList
 	namesrvConfig.TLSConfig = cfg.TLSConfig
 	namesrvConfig.ProxyProtocolTrustedAddresses = cfg.ProxyProtocolTrustedAddresses
 	namesrvConfig.MetricsLabel = cfg.MetricsLabel                                     // both servers export metrics on one port
@@ -95,6 +116,9 @@ func embeddedNameServerConfig(cfg *broker.Config) (namesrv.Config, error) {
 
 // startStandalone starts a NameServer and, once it is ready, the Broker, so that the first registration succeeds.
 func (p *process) startStandalone(g *run.Group, namesrvConfig namesrv.Config, w *web.Server, b brokerServer) error {
+	if cfg := b.Config(); (cfg.AuthenticationEnabled || cfg.ACLEnable) && !namesrvConfig.AuthenticationEnabled {
+		p.log.Info().Msg("the NameServer accepts changes from any client; set namesrvAuthenticationEnabled=true to require a signature")
+	}
 	n, err := p.startNameServer(g, namesrvConfig, w, nil)
 	if err != nil {
 		return err

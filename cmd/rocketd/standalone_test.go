@@ -16,7 +16,7 @@ func TestEmbeddedNameServerUsesBrokerFrameLimit(t *testing.T) {
 	cfg := broker.DefaultConfig()
 	cfg.NamesrvAddr = "127.0.0.1:7000;127.0.0.1:8000"
 	cfg.MaxFrameBytes = 64 << 20
-	names, err := embeddedNameServerConfig(&cfg)
+	names, err := new(standaloneKeys).nameServerConfig(&cfg)
 	require.NoError(t, err)
 	require.EqualValues(t, 7000, names.ListenPort)
 	require.Equal(t, cfg.MaxFrameBytes, names.MaxFrameBytes)

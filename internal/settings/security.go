@@ -20,6 +20,27 @@ var securityKeys = []string{
 	"innerLinkMode", "httpsOnly", "metricsCredentials", "consoleUsersFile", "bindAddress", "brokerConfigPath",
 }
 
+// securityOptions refine what securityKeys enable. A typo in one of them is only a warning.
+var securityOptions = []string{
+	"initAuthenticationUser", "innerClientAuthenticationCredentials", "aclPlainFile", "configBlackList", "proxyProtocolTrustedAddresses",
+	"authenticationProvider", "authenticationMetadataProvider", "authenticationStrategy",
+	"authorizationProvider", "authorizationMetadataProvider", "authorizationStrategy",
+	"tls.enable", "useTLS", "tls.protocols", "tls.ciphers", "tls.server.certPath", "tls.client.certPath",
+	"consoleBodies", "enableAllTopicList", "enableTopicList",
+}
+
+// safeIfFalse are the security keys and options that protect a server when they are false.
+var safeIfFalse = []string{"tls.test.mode.enable", "consoleBodies", "enableAllTopicList", "enableTopicList"}
+
+// SecurityKeys returns the keys that a server must not ignore silently.
+func SecurityKeys() []string { return slices.Concat(securityKeys, securityOptions) }
+
+// Protects reports whether key=value requests a protection, so that a server that ignores it must warn.
+func Protects(key, value string) bool {
+	builtinClass := strings.HasPrefix(value, "org.apache.rocketmq.")
+	return value != "" && !builtinClass && slices.Contains(SecurityKeys(), key) && MeansOff(value) == slices.Contains(safeIfFalse, key)
+}
+
 // archiveKeys are checked for typos like securityKeys, because a Broker without them deletes messages.
 var archiveKeys = []string{"archiveUrl", "archiveReservedTime", "archiveUnconsumedTime"}
 

@@ -7,7 +7,7 @@
 {{- with $v.console.ingress.host }}{{ $_ := set $keys "consoleHosts" . }}{{ end }}
 {{- if $v.auth.enabled }}
 {{- $_ := merge $keys (dict "authenticationEnabled" true "authorizationEnabled" true "innerLinkMode" "enforcing") }}
-{{- if $v.nameserver.replicas }}{{ $_ = set $keys "consoleBrokers" "*" }}{{ end }}
+{{- if $v.nameserver.replicas }}{{ $_ = set $keys "consoleBrokers" "*" }}{{ else }}{{ $_ = set $keys "namesrvAuthenticationEnabled" true }}{{ end }}
 {{- end }}
 {{- if not $v.nameserver.replicas }}{{ $_ := set $keys "namesrvAddr" "127.0.0.1:9876" }}{{ end }}
 {{- if gt (int $group.replicas) 1 }}
