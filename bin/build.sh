@@ -16,6 +16,14 @@ go_caches() {
 	fi
 }
 
+# release_flags makes go compile as for a release. The launchers, the tests and the packages all call it, so that they
+# share Go's build cache, also between checkouts. Any other setting compiles all dependencies again.
+release_flags() {
+	GOFLAGS=$(go env GOFLAGS)
+	case " $GOFLAGS " in *" -trimpath "*) ;; *) GOFLAGS="$GOFLAGS -trimpath" ;; esac
+	export CGO_ENABLED=0 GOFLAGS
+}
+
 have_go() {
 	command -v go >/dev/null 2>&1 ||
 		die "The Go toolchain is needed to build $home: install Go 1.26 or newer and put go on the PATH, or use a release, which includes the binaries."
@@ -76,6 +84,7 @@ up_to_date() {
 	mkdir -p "$home/build" || die "Cannot create $home/build."
 	(
 		if command -v flock >/dev/null 2>&1; then flock 9; fi
+		release_flags
 		fresh "$1" || compile "$1"
 	) 9>"$home/build/.lock" || die "Building $1 in $home failed."
 }
