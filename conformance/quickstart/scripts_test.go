@@ -166,14 +166,25 @@ func TestLogsAreRotated(t *testing.T) {
 	u.Shutdown("namesrv", p)
 }
 
+func TestShutdownWarnsAboutAnUnknownOption(t *testing.T) {
+	u := newUser(t)
+	p := u.Start("mqnamesrv")
+	status, out := u.Run(nil, "mqshutdown", "--dry-run", "namesrv")
+	require.Equal(t, "--dry-run: unknown option; the only one is --wait[=SECONDS]\n", out)
+	require.Equal(t, 1, status)
+
+	status, out = u.Run(nil, "mqshutdown", "namesrv", "--wiat")
+	require.Contains(t, out, "WARNING: --wiat: unknown option is ignored")
+	require.Contains(t, out, fmt.Sprintf("Send shutdown request to mqnamesrv(%d) OK", p.PID()))
+	require.Zero(t, status)
+	require.NoError(t, p.Wait())
+}
+
 func TestShutdownWaitsForTheExit(t *testing.T) {
 	u := newUser(t)
 	p := u.Start("mqnamesrv")
 	status, out := u.Run(nil, "mqshutdown", "namesrv", "--wait=soon")
 	require.Equal(t, "--wait=soon: not a number of seconds\n", out)
-	require.Equal(t, 1, status)
-	status, out = u.Run(nil, "mqshutdown", "namesrv", "--wiat")
-	require.Contains(t, out, "--wiat: unknown option")
 	require.Equal(t, 1, status)
 
 	require.NoError(t, syscall.Kill(p.PID(), syscall.SIGSTOP))
