@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Shortcuts for developers. bin/test describes each test stage, and only `sh bin/test` decides whether a change passes.
+# Shortcuts for developers. .ci/stages lists the test stages, and .ci/run decides whether a change passes.
 .PHONY: all quick image unit race fuzz conformance compatibility metrics configuration crash crash-ext4 backlog starts ha bench dist lint vulncheck
 FUZZTIME ?= 10m
 
@@ -10,7 +10,16 @@ all:
 
 # The short tests of all product packages. Needs only Go.
 quick:
-	RAPID_SEED=1 GOMEMLIMIT=3GiB go test -short -vet=off -count=1 -p 4 -parallel 8 ./...
+	sh bin/test short
+
+# Repeats the new and changed tests with the race detector. STRESSFLAGS="-base COMMIT -rounds 50 -time 10m" has the settings.
+.PHONY: stress released
+stress:
+	sh .ci/stress $(STRESSFLAGS)
+
+# Runs the last release's black-box tests against today's binaries. PARTS="suite quickstart" selects packages.
+released:
+	sh .ci/released $(PARTS)
 
 # Builds the container image rocketd; DOCKER=podman also works. The health check needs Docker's image format.
 image:
