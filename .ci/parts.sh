@@ -84,7 +84,7 @@ aborted() {
 
 # race_flags makes go compile for the race detector.
 race_flags() {
-	export CGO_ENABLED=1 GOFLAGS="$GOFLAGS -race -gcflags=all=-dwarf=false -toolexec=nice" GOMEMLIMIT=3GiB GORACE=atexit_sleep_ms=0
+	export CGO_ENABLED=1 GOFLAGS="$GOFLAGS -race -toolexec=nice" GOMEMLIMIT=3GiB GORACE=atexit_sleep_ms=0
 }
 
 # race_tests REPORT PACKAGES: runs the short tests of the packages with the race detector.

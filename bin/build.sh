@@ -17,10 +17,13 @@ go_caches() {
 }
 
 # release_flags makes go compile as for a release. The launchers, the tests and the packages all call it, so that they
-# share Go's build cache, also between checkouts. Any other setting compiles all dependencies again.
+# share Go's build cache, also between checkouts. Any other setting compiles all dependencies again. A release has no
+# debug information, and omitting it saves compile time; stack traces and profiles do not need it.
 release_flags() {
 	GOFLAGS=$(go env GOFLAGS)
-	case " $GOFLAGS " in *" -trimpath "*) ;; *) GOFLAGS="$GOFLAGS -trimpath" ;; esac
+	for flag in -trimpath -gcflags=all=-dwarf=false; do
+		case " $GOFLAGS " in *" $flag "*) ;; *) GOFLAGS="$GOFLAGS $flag" ;; esac
+	done
 	export CGO_ENABLED=0 GOFLAGS
 }
 
@@ -42,7 +45,7 @@ commit() {
 # build_program NAME FILE [LINKER OPTIONS [BUILD OPTION]]: builds a program and embeds the commit. -buildvcs would do
 # that too, but it fails if git does not trust the owner of the directory.
 build_program() {
-	(cd "$home" && go build ${4:+"$4"} -buildvcs=false -ldflags "${3:-} -X rocketd/internal/version.commit=$(commit)" -o "$2" "./cmd/$1") >&2
+	(cd "$home" && go build ${4:+"$4"} -buildvcs=false -ldflags "-w ${3:-} -X rocketd/internal/version.commit=$(commit)" -o "$2" "./cmd/$1") >&2
 }
 
 # first_build NAME FILE: build_program with progress output, because the first build takes minutes. It counts the package

@@ -101,6 +101,9 @@ func writeRocksDBQueues(in *installation, entries int) {
 }
 
 func TestMigrateCheckCountsQueuesThatExceedADryRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes two million queue entries")
+	}
 	in := newInstallation(t)
 	writeRocksDBQueues(in, 2_100_000)
 	keys("storeType=defaultRocksDB\nenableLmq=true\nenableMultiDispatch=true")(in)

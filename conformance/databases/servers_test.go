@@ -119,7 +119,7 @@ func find(t *testing.T, program, folders, debianPackage string) string {
 	}
 	path, err := exec.LookPath(program)
 	if err != nil {
-		require.Empty(t, os.Getenv("CI"), "%s is missing: .ci/run installs it", program)
+		require.Empty(t, os.Getenv("CI"), "%s is missing: .ci/install installs it", program)
 		t.Skipf("skipped: %s is not on the PATH; Debian's package %s has it", program, debianPackage)
 	}
 	return path

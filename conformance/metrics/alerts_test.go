@@ -22,7 +22,7 @@ func prometheusCommand(t *testing.T, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	if cmd.Err != nil {
 		if os.Getenv("CI") != "" {
-			t.Fatal(name + " is missing: .ci/run installs it")
+			t.Fatal(name + " is missing: .ci/install installs it")
 		}
 		t.Skip("skipped: " + name + " is not on the PATH; Debian's package prometheus has it")
 	}

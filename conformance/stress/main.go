@@ -129,11 +129,10 @@ func (j *job) String() string {
 	return fmt.Sprintf("%s (%d tests, without the race detector)", j.dir, len(j.tests))
 }
 
-// compile uses the flags of race_flags in .ci/parts.sh, so that the build cache serves both.
 func (j *job) compile() error {
 	cmd := exec.Command("go", "-C", j.dir, "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", j.program)
 	if j.race {
-		cmd.Args = append(cmd.Args, "-race", "-gcflags=all=-dwarf=false")
+		cmd.Args = append(cmd.Args, "-race")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
 	}
 	if text, err := cmd.CombinedOutput(); err != nil {
