@@ -169,6 +169,7 @@ conformance() {
 	parallel=6
 	reruns=${CI:+1}
 	case $package in crash | cuts | sql92) reruns=0 ;; esac
+	case $pattern in */*) reruns=0 ;; esac # a rerun would also run the subtests that the pattern leaves out
 	if [ -n "${ROCKETD_TEST_ONLY_GO:-}" ]; then
 		parallel=12 # no JVM competes for the CPUs
 		reruns=0

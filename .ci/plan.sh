@@ -68,7 +68,9 @@ plan_of() {
 			echo "$packages"
 		elif [ "$name" = crash ]; then
 			echo crash-long
-		elif contains "$packages" "$name" || command -v "$(function_of "$name")" >/dev/null; then
+		elif contains "$packages" "${name#conformance/}"; then
+			echo "${name#conformance/}"
+		elif command -v "$(function_of "$name")" >/dev/null; then
 			echo "$name"
 		else
 			die "Unknown part $name. The stages are:" $(sections stage). "The groups are:" $(sections group). \

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +26,8 @@ const raceSkipFile = ".ci/race-skip.txt"
 
 // workers is more than the cores of a small machine, so that the tests also run while others compete for the CPU.
 const workers = 3
+
+var skippedTest = regexp.MustCompile(`(?m)^ *--- SKIP: (\S+)`)
 
 type options struct {
 	base   string
@@ -44,6 +47,7 @@ type job struct {
 	failed  bool
 	passed  int // rounds
 	spent   time.Duration
+	skipped []string // the tests that the first round skipped
 }
 
 func main() {
@@ -87,6 +91,9 @@ func stress(out io.Writer, o options) error {
 	all.Wait()
 	for _, j := range jobs {
 		fmt.Fprintf(out, "%s: %d of %d rounds passed\n", j, j.passed, o.rounds)
+		if len(j.skipped) > 0 {
+			fmt.Fprintf(out, "  skipped, so not tested: %s\n", strings.Join(j.skipped, ", "))
+		}
 		if j.failed {
 			err = errors.Join(err, fmt.Errorf("%s: round %d failed", j, j.passed+1))
 		}
@@ -154,7 +161,8 @@ type scheduler struct {
 func (s *scheduler) work() {
 	for j := s.next(); j != nil; j = s.next() {
 		began := time.Now()
-		cmd := exec.Command(j.program, "-test.timeout=25m", "-test.parallel=4", "-test.run=^("+strings.Join(j.tests, "|")+")$")
+		cmd := exec.Command(j.program, "-test.v", "-test.paniconexit0", "-test.timeout=25m", "-test.parallel=4",
+			"-test.run=^("+strings.Join(j.tests, "|")+")$")
 		cmd.Dir = j.dir
 		text, err := cmd.CombinedOutput()
 		s.finish(j, time.Since(began), text, err)
@@ -191,6 +199,9 @@ func (s *scheduler) finish(j *job, took time.Duration, output []byte, err error)
 	}
 	j.passed++
 	if j.passed == 1 {
+		for _, match := range skippedTest.FindAllSubmatch(output, -1) {
+			j.skipped = append(j.skipped, string(match[1]))
+		}
 		fmt.Fprintf(s.out, "%s: the first round passed in %.1f s\n", j, took.Seconds())
 	}
 }

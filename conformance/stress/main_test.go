@@ -60,11 +60,12 @@ func TestNewAndChangedTestsAreSelected(t *testing.T) {
 	require.ErrorContains(t, err, "typo")
 }
 
-func TestAFailureInALaterRoundIsReported(t *testing.T) {
+func TestSkipsAndAFailureInALaterRoundAreReported(t *testing.T) {
 	enterRepository(t)
 	write(t, "p/new_test.go", `package p
 import ("os"; "testing")
 func TestSlow(t *testing.T) {
+	t.Run("java", func(t *testing.T) { t.Skip() })
 	if os.Mkdir("first", 0755) != nil && os.Mkdir("second", 0755) != nil {
 		t.Fatal("the third run")
 	}
@@ -73,5 +74,5 @@ func TestSlow(t *testing.T) {
 	err := stress(&out, options{base: "HEAD", rounds: 5, limit: time.Hour})
 	require.ErrorContains(t, err, "round 3 failed")
 	require.Contains(t, out.String(), "the third run")
-	require.Contains(t, out.String(), "2 of 5 rounds passed")
+	require.Contains(t, out.String(), "2 of 5 rounds passed\n  skipped, so not tested: TestSlow/java")
 }

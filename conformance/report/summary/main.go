@@ -70,7 +70,7 @@ func summarize(dir fs.FS) (*summary, error) {
 	s := &summary{parts: lists["parts"], notRun: lists["not-run"]}
 	s.addTests(tests, lists["corrected"])
 	for _, prefix := range lists["required"] {
-		if !slices.ContainsFunc(tests, func(r *result) bool { return strings.HasPrefix(r.name, prefix) }) {
+		if !slices.ContainsFunc(tests, func(r *result) bool { return r.action != skip && strings.HasPrefix(r.name, prefix) }) {
 			s.failed = append(s.failed, prefix+": .ci/stages names this test, but it did not run")
 		}
 	}

@@ -58,6 +58,9 @@ func TestSummary(t *testing.T) {
 		"a stage names a test that was renamed": {
 			files{"p.json": report("pass TestA", "pass"), "required": "p TestA\np TestB"}, "1 passed, 1 failed, 0 skipped", "p TestB: .ci/stages",
 		},
+		"a stage names a test that was skipped": {
+			files{"p.json": report("skip TestA", "pass"), "required": "p TestA"}, "0 passed, 1 failed, 1 skipped", "p TestA: .ci/stages",
+		},
 		"a corrected result": {
 			files{"p.json": failure, "parts": "failed p: 1 s", "corrected": "p TestA got 2"},
 			"0 passed, 0 failed, 0 skipped", "was wrong:\n  p TestA/x\n",
