@@ -110,9 +110,7 @@ func (n *Interim) open(c *Checkpoint, queue int32, inQueue bool) {
 }
 
 func (n *Interim) ack(a *Ack, queue int32, dueMs int64) {
-	if a.Offsets == nil {
-		a.Offsets = []int64{a.Offset}
-	}
+	a.Offsets = a.offsets()
 	switch known := n.entries[a.id()]; {
 	case known == nil:
 		n.entries[a.id()] = &interimEntry{Queue: queue, DueMs: dueMs, Ack: a}

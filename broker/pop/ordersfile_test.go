@@ -7,6 +7,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -14,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/testkit"
 	"rocketd/table"
 	"rocketd/vfs"
 )
@@ -186,27 +186,22 @@ func TestOrdersFollowAMaster(t *testing.T) {
 
 // Run reschedules when a new queue will be unblocked before all others.
 func TestFreeQueuesWakePops(t *testing.T) {
-	o, clock, _ := ordersOf(t, javaOrders)
-	ctx, cancel := context.WithCancel(context.Background())
-	woken, ended := make(chan Queue), make(chan error)
-	go func() { ended <- o.Run(ctx, func(q Queue) { woken <- q }) }()
-	patient := testkit.Context(t)
-	require.NoError(t, clock.BlockUntilContext(patient, 1))
+	synctest.Test(t, func(t *testing.T) {
+		o, clock, _ := ordersOf(t, javaOrders)
+		ctx, cancel := context.WithCancel(t.Context())
+		woken, ended := make(chan Queue), make(chan error)
+		go func() { ended <- o.Run(ctx, func(q Queue) { woken <- q }) }()
+		synctest.Wait()
 
-	soon := Queue{Topic: "T", Group: "g"}
-	now := clock.Now()
-	o.Record(soon, OrderedPop{TimeMs: now.UnixMilli(), InvisibleMs: 5000, Offsets: []int64{7}})
-	testkit.Eventually(t, func() bool {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return o.nextWakeMs == now.Add(5*time.Second).UnixMilli()
-	}, "Run schedules the new queue")
-	require.NoError(t, clock.BlockUntilContext(patient, 1))
-	clock.Advance(5 * time.Second)
-	require.Equal(t, soon, <-woken)
-	require.NoError(t, clock.BlockUntilContext(patient, 1))
-	clock.Advance(time.Hour)
-	require.Equal(t, javaQueue, <-woken)
-	cancel()
-	require.NoError(t, <-ended)
+		soon := Queue{Topic: "T", Group: "g"}
+		o.Record(soon, OrderedPop{TimeMs: clock.Now().UnixMilli(), InvisibleMs: 5000, Offsets: []int64{7}})
+		synctest.Wait()
+		clock.Advance(5 * time.Second)
+		require.Equal(t, soon, <-woken)
+		synctest.Wait()
+		clock.Advance(time.Hour)
+		require.Equal(t, javaQueue, <-woken)
+		cancel()
+		require.NoError(t, <-ended)
+	})
 }

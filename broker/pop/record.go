@@ -77,6 +77,14 @@ func (a *Ack) id() ID {
 	return ID{a.Topic, a.Group, a.BrokerName, a.QueueID, a.StartOffset, a.PopTimeMs}
 }
 
+// offsets returns the queue offsets of a single or batch ack.
+func (a *Ack) offsets() []int64 {
+	if a.Offsets == nil {
+		return []int64{a.Offset}
+	}
+	return a.Offsets
+}
+
 // Elsewhere reports whether the checkpoint's messages are stored on another Broker. A Java acting master forwards its
 // checkpoints to other masters; rocketd's checkpoints always refer to the commit log that contains them.
 func (c *Checkpoint) Elsewhere(brokerName string) bool {

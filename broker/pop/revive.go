@@ -8,7 +8,6 @@
 package pop
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +80,8 @@ type Deps struct {
 	Write func(c *Checkpoint, reviveQueue int32) error
 	// Ended is called for each expired checkpoint.
 	Ended func(c *Checkpoint)
+	// Failed, which may be nil, is called when an error leaves work in a revive queue for the next round.
+	Failed func()
 	// Discard, which may be nil, is called for each message that cannot be redelivered.
 	Discard diagnostics.DiscardFunc
 	Clock   clockwork.Clock
@@ -99,20 +100,13 @@ type reviveQueue struct {
 	next    int64         // offset of the next record
 	pending []*Checkpoint // checkpoints that still wait for acks or redelivery, in queue order
 	byID    map[ID]*Checkpoint
-	// early has the acks without a checkpoint, until the timer has caught up. An ack that is already due bypasses the timer,
-	// and a promoted slave stores its buffered checkpoints while its timer is already delivering their acks.
-	early map[ID]earlyAck
+	early   earlyAcks
 	// imported has the pending checkpoints that came from RocksDB. Each has one message, and lacks the start offset of
 	// its pop, by which acks refer to it.
 	imported map[ID]*Checkpoint
 	// copied has the pending checkpoints with a later duplicate in the queue. After a restart, the committed offset can
 	// lie between their acks and the duplicate.
 	copied map[*Checkpoint]bool
-}
-
-type earlyAck struct {
-	offsets []int64
-	untilMs int64 // the checkpoint has arrived when the watermark reaches this time; 0 until the round has read all records
 }
 
 // NewService returns a Service. Nothing runs before Run.
@@ -124,18 +118,25 @@ func (s *Service) Run(ctx context.Context) error {
 	return s.loop(ctx, func(pastMs int64) {
 		s.finished.expire(s.Clock.Now().UnixMilli())
 		for id := range s.queues {
-			if err := s.round(ctx, int32(id), pastMs); err != nil {
-				s.Logger.Error().Err(err).Int("queue", id).Msg("failed to process a pop revive queue, retrying; redelivery of unacknowledged popped messages is delayed")
+			if err := s.round(ctx, int32(id), pastMs); err != nil && ctx.Err() == nil {
+				s.reportFailure(id, err)
 			}
 		}
 	})
+}
+
+func (s *Service) reportFailure(id int, err error) {
+	s.Logger.Error().Err(err).Int("queue", id).Msg("failed to process a pop revive queue, retrying; redelivery of unacknowledged popped messages is delayed")
+	if s.Failed != nil {
+		s.Failed()
+	}
 }
 
 func (s *Service) loop(ctx context.Context, round func(pastMs int64)) error {
 	s.queues = make([]reviveQueue, s.Queues)
 	for id := range s.queues {
 		q := &s.queues[id]
-		q.byID, q.early = map[ID]*Checkpoint{}, map[ID]earlyAck{}
+		q.byID = map[ID]*Checkpoint{}
 		if last, ok := s.Offsets.Query(message.ReviveGroup, s.Topic, int32(id)); ok {
 			q.next = last + 1
 		}
@@ -159,7 +160,10 @@ func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
 	if more, err := s.read(q, id, func(m *message.Message) error { return q.take(m, &s.Deps) }); more || err != nil {
 		return err
 	}
-	q.expireEarly(pastMs, s.Clock.Now().UnixMilli())
+	if err := s.applyOverflowAcks(ctx, q, id); err != nil {
+		return err
+	}
+	q.early.expire(pastMs, s.Clock.Now().UnixMilli())
 	for len(q.pending) > 0 && ctx.Err() == nil && q.pending[0].DueMs+GraceMs < pastMs {
 		c := q.pending[0]
 		if err := s.finish(c, id); err != nil {
@@ -219,7 +223,7 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 			return nil
 		}
 		c.ReviveOffset, c.DueMs = q.next, c.PopTimeMs+c.InvisibleMs
-		c.ackAll(q.early[c.id()].offsets)
+		q.early.apply(c)
 		q.pending = append(q.pending, c)
 		q.byID[c.id()] = c
 		if m.Flag == pending.CheckpointFlag {
@@ -229,32 +233,15 @@ func (q *reviveQueue) take(m *message.Message, d *Deps) error {
 			q.imported[c.id()] = c
 		}
 	case a != nil:
-		offsets := a.Offsets
-		if offsets == nil {
-			offsets = []int64{a.Offset}
-		}
+		offsets := a.offsets()
 		q.ackImported(a.id(), offsets)
 		if c := q.byID[a.id()]; c != nil {
 			c.ackAll(offsets)
 		} else {
-			q.early[a.id()] = earlyAck{offsets: append(q.early[a.id()].offsets, offsets...)}
+			q.early.add(a.id(), offsets, q.next)
 		}
 	}
 	return nil
-}
-
-// expireEarly drops the acks whose checkpoint can no longer arrive: they are too late, or their message was never popped.
-func (q *reviveQueue) expireEarly(pastMs, nowMs int64) {
-	if len(q.early) == 0 {
-		return
-	}
-	kept := map[ID]earlyAck{} // a new map releases the memory of a burst
-	for id, a := range q.early {
-		if a.untilMs = cmp.Or(a.untilMs, nowMs); a.untilMs > pastMs {
-			kept[id] = a
-		}
-	}
-	q.early = kept
 }
 
 func (q *reviveQueue) ackImported(id ID, offsets []int64) {

@@ -22,7 +22,7 @@ func (s *Service) RunActing(ctx context.Context, n *Interim) error {
 	return s.loop(ctx, func(pastMs int64) {
 		for id := range s.queues {
 			if err := s.takeOver(int32(id), n); err != nil {
-				s.Logger.Error().Err(err).Int("queue", id).Msg("failed to process a pop revive queue, retrying; redelivery of unacknowledged popped messages is delayed")
+				s.reportFailure(id, err)
 				return
 			}
 		}

@@ -119,6 +119,7 @@ func (s *Service) newReviver() *pop.Service {
 		Log: unconfirmedStore{s.store}, Offsets: s.Offsets, Topic: s.ReviveTopic, Queues: s.ReviveQueues, BrokerName: s.BrokerName,
 		Every:  func() time.Duration { return time.Duration(s.Config().ReviveInterval) * time.Millisecond },
 		PastMs: func() int64 { return s.watermark.beginRound(past) },
+		Failed: s.watermark.noteFailure,
 		Known:  s.isKnown, Redelivered: s.ackRedelivered,
 		Read: func(m *message.Message, c *pop.Checkpoint, a *pop.Ack) {
 			s.watermark.noteRecordRead()

@@ -18,8 +18,8 @@ type reviveWatermark struct {
 	// that is acknowledged. If the watermark advanced in between, both checkpoints would redeliver the message.
 	changing sync.RWMutex
 
-	roundMs atomic.Int64 // the watermark of the current round; 0 once the round has read a record
-	idleMs  atomic.Int64 // the watermark of the last round that found no new record
+	roundMs atomic.Int64 // the watermark of the current round; 0 once the round has read a record or failed
+	idleMs  atomic.Int64 // the watermark of the last round that found no new record; 0 after a failure
 }
 
 // beginRound returns the watermark for the next round of the revive service.
@@ -34,6 +34,12 @@ func (w *reviveWatermark) beginRound(past *delay.Past) int64 {
 }
 
 func (w *reviveWatermark) noteRecordRead() { w.roundMs.Store(0) }
+
+// noteFailure keeps caughtUp false until a later round has succeeded.
+func (w *reviveWatermark) noteFailure() {
+	w.roundMs.Store(0)
+	w.idleMs.Store(0)
+}
 
 // caughtUp reports whether the revive service has nothing more to do at nowMs. It expires checkpoints in queue order,
 // so one that was stored late can be overdue and still wait for an earlier one.
