@@ -22,6 +22,9 @@ import (
 	"rocketd/store"
 )
 
+// requestTimeout allows for a Java Broker that has just started on a busy machine.
+const requestTimeout = 30 * time.Second
+
 // smallFiles makes a few messages fill several files of each kind. The second delay level is longer than a shutdown of
 // the Java Broker.
 var smallFiles = map[string]string{
@@ -96,7 +99,7 @@ func (n *node) kill() {
 
 func (n *node) call(cmd *protocol.Command) *protocol.Command {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	resp, err := n.client.Call(ctx, n.Broker.Addr, cmd)
 	require.NoError(n.t, err)

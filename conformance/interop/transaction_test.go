@@ -38,7 +38,9 @@ func (n *node) newTxProducer() *txProducer {
 	n.t.Cleanup(func() { _ = d.client.Close() })
 	beat := protocol.NewRequest[protocol.Empty](protocol.HeartBeat, nil)
 	beat.Body = []byte(`{"clientID":"decider","consumerDataSet":[],"producerDataSet":[{"groupName":"deciders"}]}`)
-	resp, err := d.client.Call(context.Background(), n.Broker.Addr, beat)
+	ctx, cancel := context.WithTimeout(n.t.Context(), requestTimeout)
+	defer cancel()
+	resp, err := d.client.Call(ctx, n.Broker.Addr, beat)
 	require.NoError(n.t, err)
 	require.Equal(n.t, protocol.Success, resp.Code)
 	return d
@@ -52,9 +54,11 @@ func (d *txProducer) check(_ context.Context, c *remoting.Call, h *protocol.Chec
 	body := string(m.Body)
 	d.mu.Lock()
 	d.checks[body]++
+	// Java repeats a check whose response is late, and would store the message once for each commit.
+	repeatedByJava := d.n.Kind == target.Java && d.checks[body] > 1
 	d.mu.Unlock()
 	decision := protocol.TransactionRollback
-	if strings.HasPrefix(body, "commit") {
+	if strings.HasPrefix(body, "commit") && !repeatedByJava {
 		decision = protocol.TransactionCommit
 	}
 	end := protocol.NewRequest(protocol.EndTransaction, &protocol.EndTransactionHeader{
@@ -71,6 +75,14 @@ func (d *txProducer) times(body string) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.checks[body]
+}
+
+// suspendChecks raises transactionTimeOut from one second to an hour, until resume is called. Java copies a half message
+// that has no op record within that time, and a decision for the original leaves the copy unresolved.
+func (n *node) suspendChecks() (resume func()) {
+	n.t.Helper()
+	n.withBody(protocol.UpdateBrokerConfig, "transactionTimeOut=3600000")
+	return func() { n.withBody(protocol.UpdateBrokerConfig, "transactionTimeOut=1000") }
 }
 
 // half sends a half message and ends its transaction, unless decision is TransactionUnknown. It returns the message's
@@ -97,6 +109,19 @@ func (n *node) hasOpRecord(offset int64) bool {
 	return slices.ContainsFunc(all, func(r target.Record) bool {
 		return slices.Contains(strings.Split(string(r.Body), ","), strconv.FormatInt(offset, 10))
 	})
+}
+
+// isResolved reports whether the last copy of a half message has an op record.
+func (n *node) isResolved(body string) bool {
+	n.t.Helper()
+	all, err := n.Read(message.HalfTopic)
+	require.NoError(n.t, err)
+	for _, r := range slices.Backward(all) {
+		if string(r.Body) == body {
+			return n.hasOpRecord(r.QueueOffset)
+		}
+	}
+	return false
 }
 
 func (n *node) committedBodies() []string {
@@ -134,6 +159,11 @@ func TestTransactionsBothWays(t *testing.T) {
 			bodies := n.committedBodies()
 			return bodies[len(bodies)-1] == "commit when asked "+turn
 		})
+		if n.Kind == target.Java { // the next server would check a copy that is left unresolved
+			n.eventually("the op records of the checked messages", func() bool {
+				return n.isResolved("commit when asked "+turn) && n.isResolved("roll back when asked "+turn)
+			})
+		}
 		require.NoError(t, d.client.Close()) // so that later half messages stay unresolved
 	}
 	first := startWith(t, target.InProc, home, smallFiles)
@@ -142,7 +172,9 @@ func TestTransactionsBothWays(t *testing.T) {
 	first.stop()
 	java := startWith(t, target.Java, home, keys)
 	resolve(java, "1")
+	resumeChecks := java.suspendChecks()
 	sendHalves(java, "2")
+	resumeChecks()
 	java.stop()
 	last := startWith(t, target.Binary, home, keys)
 	resolve(last, "2")
