@@ -114,27 +114,29 @@ func TestAuthenticationWhitelist(t *testing.T) {
 }
 
 func TestUsersAreReplicatedToSlaves(t *testing.T) {
-	p := newPair(t, func(c *Config) {
-		c.AuthenticationEnabled, c.AuthorizationEnabled = true, true
-		c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"pw"}`
-	})
-	alice := protocol.UserInfo{Username: "alice", Password: "pw", UserType: "Normal", UserStatus: "enable"}
-	require.NoError(t, p.master.auth.Accounts.Create(alice, false))
-	require.NoError(t, p.master.auth.Accounts.Grant("User:alice", []protocol.PolicyInfo{{Entries: []protocol.PolicyEntry{
-		{Resource: "Topic:T", Actions: []string{"Pub"}, Decision: "Allow"},
-	}}}))
-	p.until("the slave replicates the ACL", func() bool { return len(p.slave.auth.Accounts.ACLs("alice", "")) == 1 })
-	replicated, _ := p.slave.auth.Accounts.User("alice")
-	require.Equal(t, alice, replicated)
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) {
+			c.AuthenticationEnabled, c.AuthorizationEnabled = true, true
+			c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"pw"}`
+		})
+		alice := protocol.UserInfo{Username: "alice", Password: "pw", UserType: "Normal", UserStatus: "enable"}
+		require.NoError(t, p.master.auth.Accounts.Create(alice, false))
+		require.NoError(t, p.master.auth.Accounts.Grant("User:alice", []protocol.PolicyInfo{{Entries: []protocol.PolicyEntry{
+			{Resource: "Topic:T", Actions: []string{"Pub"}, Decision: "Allow"},
+		}}}))
+		p.until("the slave replicates the ACL", func() bool { return len(p.slave.auth.Accounts.ACLs("alice", "")) == 1 })
+		replicated, _ := p.slave.auth.Accounts.User("alice")
+		require.Equal(t, alice, replicated)
 
-	// Admin tools send the same request to the master and the slave.
-	req := remotingtest.Request(protocol.AuthCreateUser, "username=alice", `{"password":"pw"}`)
-	remoting.Credentials{AccessKey: "inner", SecretKey: "pw"}.Sign(req)
-	resp, err := p.slave.Handle(t.Context(), &fakePeer{id: 1}, req)
-	require.NoError(t, err)
-	require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-	require.NoError(t, p.master.auth.Accounts.Delete("alice"))
-	p.until("the slave deletes the user", func() bool { _, known := p.slave.auth.Accounts.User("alice"); return !known })
+		// Admin tools send the same request to the master and the slave.
+		req := remotingtest.Request(protocol.AuthCreateUser, "username=alice", `{"password":"pw"}`)
+		remoting.Credentials{AccessKey: "inner", SecretKey: "pw"}.Sign(req)
+		resp, err := p.slave.Handle(t.Context(), &fakePeer{id: 1}, req)
+		require.NoError(t, err)
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		require.NoError(t, p.master.auth.Accounts.Delete("alice"))
+		p.until("the slave deletes the user", func() bool { _, known := p.slave.auth.Accounts.User("alice"); return !known })
+	})
 }
 
 func TestUsersAreReplicatedWithoutInternalCredentials(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/settings"
@@ -25,73 +24,77 @@ import (
 
 // An updated store key takes effect for the next request and for background work.
 func TestHotStoreKeysReachTheStore(t *testing.T) {
-	disk, clock := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10; c.DeleteWhen = "99" })
-	w := dial(t, b, "10911")
-	change := func(text string) {
-		t.Helper()
-		resp := w.call(protocol.UpdateBrokerConfig, "", text)
-		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-	}
-	send := func(bytes int) int32 {
-		return w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", bytes)).Code
-	}
+	withVirtualTime(t, func(t *testing.T) {
+		disk, clock := vfs.NewMem(), newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10; c.DeleteWhen = "99" })
+		w := dial(t, b, "10911")
+		change := func(text string) {
+			t.Helper()
+			resp := w.call(protocol.UpdateBrokerConfig, "", text)
+			require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		}
+		send := func(bytes int) int32 {
+			return w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", bytes)).Code
+		}
 
-	change("maxMessageSize=1000\n")
-	require.Equal(t, protocol.MessageIllegal, send(1001))
-	change("maxMessageSize=8000\n")
-	require.Equal(t, protocol.Success, send(1001))
-	_, err := b.store.Put(&message.Message{Topic: "T", Body: make([]byte, 8001)})
-	require.Error(t, err, "the store itself, not only the broker's check before it")
+		change("maxMessageSize=1000\n")
+		require.Equal(t, protocol.MessageIllegal, send(1001))
+		change("maxMessageSize=8000\n")
+		require.Equal(t, protocol.Success, send(1001))
+		_, err := b.store.Put(&message.Message{Topic: "T", Body: make([]byte, 8001)})
+		require.Error(t, err, "the store itself, not only the broker's check before it")
 
-	change("maxTransferCountOnMessageInMemory=1\n")
-	require.Equal(t, protocol.Success, send(10))
-	require.Len(t, bodiesOf(t, w.call(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=32"), "").Body), 1)
+		change("maxTransferCountOnMessageInMemory=1\n")
+		require.Equal(t, protocol.Success, send(10))
+		require.Len(t, bodiesOf(t, w.call(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=32"), "").Body), 1)
 
-	for range 60 {
-		require.Equal(t, protocol.Success, send(8000))
-	}
-	disk.SetCapacity(disk.Used() * 2) // half full
-	change("diskSpaceWarningLevelRatio=35\ndiskSpaceCleanForciblyRatio=30\ncleanFileForciblyEnable=false\ndiskMaxUsedSpaceRatio=95\n")
-	testkit.Eventually(t, func() bool { clock.Advance(5 * time.Second); return send(1) == protocol.ServiceNotAvailable }, "the disk usage exceeds the lowered limit")
-	change("diskSpaceWarningLevelRatio=90\ndiskSpaceCleanForciblyRatio=85\n")
-	testkit.Eventually(t, func() bool { clock.Advance(5 * time.Second); return send(1) == protocol.Success }, "sends succeed again with the raised limit")
+		for range 60 {
+			require.Equal(t, protocol.Success, send(8000))
+		}
+		disk.SetCapacity(disk.Used() * 2) // half full
+		change("diskSpaceWarningLevelRatio=35\ndiskSpaceCleanForciblyRatio=30\ncleanFileForciblyEnable=false\ndiskMaxUsedSpaceRatio=95\n")
+		testkit.Eventually(t, func() bool { clock.Advance(5 * time.Second); return send(1) == protocol.ServiceNotAvailable }, "the disk usage exceeds the lowered limit")
+		change("diskSpaceWarningLevelRatio=90\ndiskSpaceCleanForciblyRatio=85\n")
+		testkit.Eventually(t, func() bool { clock.Advance(5 * time.Second); return send(1) == protocol.Success }, "sends succeed again with the raised limit")
 
-	low := func() int64 { first, _, _ := b.store.QueueRange("T", 0); return first }
-	require.Zero(t, low())
-	change("diskMaxUsedSpaceRatio=10\nfileReservedTime=1\n")
-	testkit.Eventually(t, func() bool { clock.Advance(10 * time.Minute); return low() > 0 }, "old files to be deleted")
+		low := func() int64 { first, _, _ := b.store.QueueRange("T", 0); return first }
+		require.Zero(t, low())
+		change("diskMaxUsedSpaceRatio=10\nfileReservedTime=1\n")
+		testkit.Eventually(t, func() bool { clock.Advance(10 * time.Minute); return low() > 0 }, "old files to be deleted")
+	})
 }
 
 // For any number, a hot key either rejects it with an error that names the key, or the Broker keeps working.
 func TestHotKeysTakeAnyNumber(t *testing.T) {
-	disk, clock := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10 })
-	w := dial(t, b, "10911")
-	numbers := []int64{math.MinInt64, math.MaxInt32, 0, math.MinInt32, -1, 1, math.MaxInt64}
-	step, next := testkit.Sparse(5), 0
-	for _, key := range settings.Keys(b.Config()) {
-		if !key.Hot || key.Type != "int" && key.Type != "long" {
-			continue
-		}
-		for ; next < len(numbers); next += step {
-			n := numbers[next]
-			resp := w.call(protocol.UpdateBrokerConfig, "", fmt.Sprintf("%s=%d\n", key.Name, n))
-			if resp.Code != protocol.Success {
-				require.Equal(t, protocol.InvalidParameter, resp.Code, "%s=%d: %s", key.Name, n, resp.Remark)
-				require.Contains(t, resp.Remark, key.Name)
+	withVirtualTime(t, func(t *testing.T) {
+		disk, clock := vfs.NewMem(), newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10 })
+		w := dial(t, b, "10911")
+		numbers := []int64{math.MinInt64, math.MaxInt32, 0, math.MinInt32, -1, 1, math.MaxInt64}
+		step, next := testkit.Sparse(5), 0
+		for _, key := range settings.Keys(b.Config()) {
+			if !key.Hot || key.Type != "int" && key.Type != "long" {
+				continue
 			}
-			clock.Advance(time.Minute)
-			w.call(protocol.SendMessage, sendFields("T", ""), "m")
-			w.call(protocol.PullMessage, pullFields("T", 0, ""), "")
-			w.call(protocol.QueryMessage, "topic=T key=k maxNum=32 beginTimestamp=0 endTimestamp=1800000000000", "")
+			for ; next < len(numbers); next += step {
+				n := numbers[next]
+				resp := w.call(protocol.UpdateBrokerConfig, "", fmt.Sprintf("%s=%d\n", key.Name, n))
+				if resp.Code != protocol.Success {
+					require.Equal(t, protocol.InvalidParameter, resp.Code, "%s=%d: %s", key.Name, n, resp.Remark)
+					require.Contains(t, resp.Remark, key.Name)
+				}
+				clock.Advance(time.Minute)
+				w.call(protocol.SendMessage, sendFields("T", ""), "m")
+				w.call(protocol.PullMessage, pullFields("T", 0, ""), "")
+				w.call(protocol.QueryMessage, "topic=T key=k maxNum=32 beginTimestamp=0 endTimestamp=1800000000000", "")
+			}
+			next -= len(numbers) // the next key continues with the remaining numbers
+			back := w.call(protocol.UpdateBrokerConfig, "", key.Name+"="+key.Default+"\n")
+			require.Equal(t, protocol.Success, back.Code, back.Remark)
 		}
-		next -= len(numbers) // the next key continues with the remaining numbers
-		back := w.call(protocol.UpdateBrokerConfig, "", key.Name+"="+key.Default+"\n")
-		require.Equal(t, protocol.Success, back.Code, back.Remark)
-	}
-	require.Zero(t, b.mux.Panics())
-	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "m").Code)
+		require.Zero(t, b.mux.Panics())
+		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "m").Code)
+	})
 }
 
 // A rewritten configuration file keeps its comments, its other lines and its permissions.

@@ -25,20 +25,22 @@ func TestMessagesOfADeletedTopicStayDeleted(t *testing.T) {
 		"promoted slave": func(p *pair) *vfs.Mem { p.promote(); return p.slaveDisk },
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, nil)
-			p.mustCall(protocol.SendMessage, sendFields("T", ""), "deleted")
-			p.awaitCaughtUp()
-			p.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
-			p.until("the slave deletes it", func() bool { return len(p.slave.store.Queues("T")) == 0 })
-			disk := begin(p)
-			require.Empty(t, p.master.store.Queues("T"))
-			p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
-			for range 2 {
-				records := p.master.records("T")
-				require.Len(t, records, 1)
-				require.Equal(t, "new", string(records[0].Body))
-				disk = crash(p, disk)
-			}
+			withVirtualTime(t, func(t *testing.T) {
+				p := newPair(t, nil)
+				p.mustCall(protocol.SendMessage, sendFields("T", ""), "deleted")
+				p.awaitCaughtUp()
+				p.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
+				p.until("the slave deletes it", func() bool { return len(p.slave.store.Queues("T")) == 0 })
+				disk := begin(p)
+				require.Empty(t, p.master.store.Queues("T"))
+				p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
+				for range 2 {
+					records := p.master.records("T")
+					require.Len(t, records, 1)
+					require.Equal(t, "new", string(records[0].Body))
+					disk = crash(p, disk)
+				}
+			})
 		})
 	}
 }

@@ -3,13 +3,13 @@
 package broker
 
 import (
-	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 )
 
 func TestAssignment(t *testing.T) {
@@ -69,32 +69,35 @@ func TestDefaultModes(t *testing.T) {
 
 // One Broker assigns the queues of all Brokers. During a NameServer outage no consumer loses a queue.
 func TestAssignmentsIncludeOtherBrokers(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	ns := newFakeNamesrv(t)
-	ns.readers = []string{"G"}
-	b, _ := newRegisteringBroker(t, silent.Addr().String()+";127.0.0.1:"+ns.port, nil)
-	ns.awaitRegistrations(t, 1)
-	b.awaitRegistered(1)
-	for _, topic := range []string{"T", "U"} {
-		b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields(topic, "readQueueNums=1"), "")
-	}
-	b.mustCall(protocol.HeartBeat, "", heartbeatBody("c1", "CG", 0, false, "T", "U"))
-	query := func(topic string) string {
-		return string(b.mustCall(protocol.QueryAssignment, "", `{"topic":"`+topic+`","consumerGroup":"CG","clientId":"c1","strategyName":"AVG","messageModel":"CLUSTERING"}`).Body)
-	}
-	queue := func(broker, topic string) string {
-		return `{"messageQueue":{"brokerName":"` + broker + `","queueId":0,"topic":"` + topic + `"},"mode":"PULL"}`
-	}
-	both := `{"messageQueueAssignments":[` + queue("broker-a", "T") + `,` + queue("broker-b", "T") + `]}`
-	require.Equal(t, both, query("T"), "the responsive NameServer is queried first")
-	require.NoError(t, silent.Close())
-	ns.setReject(true)
-	b.clock.Advance(time.Minute)
-	require.Equal(t, both, query("T"), "the cached route is used")
-	require.Equal(t, `{}`, query("U"), "the consumer keeps its current queues")
-	ns.setReject(false)
-	require.Equal(t, `{"messageQueueAssignments":[`+queue("broker-a", "U")+`]}`, query("U"))
+	withVirtualTime(t, func(t *testing.T) {
+		network := new(remotingtest.Network)
+		silent, err := network.Listen("tcp", "127.0.0.1:9877")
+		require.NoError(t, err)
+		ns := newFakeNamesrvAt(t, network.Listen, "127.0.0.1:9876")
+		ns.readers = []string{"G"}
+		b, _ := newRegisteringBrokerWith(t, Deps{Dial: network.Dial}, silent.Addr().String()+";127.0.0.1:"+ns.port, nil)
+		ns.awaitRegistrations(t, 1)
+		b.awaitRegistered(1)
+		for _, topic := range []string{"T", "U"} {
+			b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields(topic, "readQueueNums=1"), "")
+		}
+		b.mustCall(protocol.HeartBeat, "", heartbeatBody("c1", "CG", 0, false, "T", "U"))
+		query := func(topic string) string {
+			return string(b.mustCall(protocol.QueryAssignment, "", `{"topic":"`+topic+`","consumerGroup":"CG","clientId":"c1","strategyName":"AVG","messageModel":"CLUSTERING"}`).Body)
+		}
+		queue := func(broker, topic string) string {
+			return `{"messageQueue":{"brokerName":"` + broker + `","queueId":0,"topic":"` + topic + `"},"mode":"PULL"}`
+		}
+		both := `{"messageQueueAssignments":[` + queue("broker-a", "T") + `,` + queue("broker-b", "T") + `]}`
+		require.Equal(t, both, query("T"), "the responsive NameServer is queried first")
+		require.NoError(t, silent.Close())
+		ns.setReject(true)
+		b.advance(time.Minute)
+		require.Equal(t, both, query("T"), "the cached route is used")
+		require.Equal(t, `{}`, query("U"), "the consumer keeps its current queues")
+		ns.setReject(false)
+		require.Equal(t, `{"messageQueueAssignments":[`+queue("broker-a", "U")+`]}`, query("U"))
+	})
 }
 
 func TestAnUnreachableNameServerDoesNotMaskTopicNotExist(t *testing.T) {

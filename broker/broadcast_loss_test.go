@@ -33,65 +33,67 @@ func TestBroadcastConsumersAreRewoundAfterMessageLoss(t *testing.T) {
 	} {
 		for _, sent := range []int{2, 5} {
 			t.Run(fmt.Sprint(name, sent), func(t *testing.T) {
-				p := newPair(t, nil)
-				request := func(client int, code int32, fields, body string) *protocol.Command {
-					resp, err := p.master.Handle(t.Context(), &fakePeer{id: uint64(client)}, remotingtest.Request(code, fields, body))
-					require.NoError(t, err)
-					return resp
-				}
-				send := func(n int) {
-					for range n {
-						p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")
+				withVirtualTime(t, func(t *testing.T) {
+					p := newPair(t, nil)
+					request := func(client int, code int32, fields, body string) *protocol.Command {
+						resp, err := p.master.Handle(t.Context(), &fakePeer{id: uint64(client)}, remotingtest.Request(code, fields, body))
+						require.NoError(t, err)
+						return resp
 					}
-				}
-				join := func(clients ...int) {
-					for _, client := range clients {
-						body := strings.Replace(heartbeatBody(fmt.Sprint("c", client), "G", 0, false, "T"), protocol.Clustering, protocol.Broadcasting, 1)
-						require.Equal(t, protocol.Success, request(client, protocol.HeartBeat, "", body).Code)
+					send := func(n int) {
+						for range n {
+							p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")
+						}
 					}
-				}
-				// returns the offset of a response that moves the consumer, or ""
-				movedTo := func(client int, offset int64) string {
-					resp := request(client, protocol.PullMessage, pullFields("T", offset, ""), "")
-					if next, _ := resp.Field("nextBeginOffset"); resp.Remark == offsetResetRemark {
-						return next
+					join := func(clients ...int) {
+						for _, client := range clients {
+							body := strings.Replace(heartbeatBody(fmt.Sprint("c", client), "G", 0, false, "T"), protocol.Clustering, protocol.Broadcasting, 1)
+							require.Equal(t, protocol.Success, request(client, protocol.HeartBeat, "", body).Code)
+						}
 					}
-					return ""
-				}
-				const runs, behind, late, newcomer = 11, 12, 13, 14
-				p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
-				send(kept)
-				// a stale offset from clustering mode
-				p.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=1", "")
-				p.awaitCaughtUp()
-				p.awaitMetadataSync()
-				require.NoError(t, p.master.offsets.Save())
-				p.gate.close()
-				send(read - kept)
+					// returns the offset of a response that moves the consumer, or ""
+					movedTo := func(client int, offset int64) string {
+						resp := request(client, protocol.PullMessage, pullFields("T", offset, ""), "")
+						if next, _ := resp.Field("nextBeginOffset"); resp.Remark == offsetResetRemark {
+							return next
+						}
+						return ""
+					}
+					const runs, behind, late, newcomer = 11, 12, 13, 14
+					p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+					send(kept)
+					// a stale offset from clustering mode
+					p.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=1", "")
+					p.awaitCaughtUp()
+					p.awaitMetadataSync()
+					require.NoError(t, p.master.offsets.Save())
+					p.gate.close()
+					send(read - kept)
 
-				lose(p)
-				_, first, _ := p.master.store.QueueRange("T", 0)
-				join(runs, behind, newcomer)
-				send(sent)
-				end := first + int64(sent)
-				for range 2 { // the redirect is repeated, because a response can be lost
-					require.Equal(t, fmt.Sprint(first), movedTo(runs, read))
-				}
-				require.Equal(t, protocol.PullRetryImmediately, request(runs, protocol.PullMessage, pullFields("T", read, ""), "").Code, "the client keeps its buffer")
-				require.Empty(t, movedTo(runs, first))
-				require.Empty(t, movedTo(runs, end), "it has read them")
-				require.Empty(t, movedTo(behind, 1), "it has lost nothing")
-				require.Empty(t, movedTo(behind, end))
-				offset, _ := request(newcomer, protocol.GetMaxOffset, "topic=T queueId=0", "").Field("offset")
-				require.Equal(t, fmt.Sprint(first), offset, "the end when it joined")
-				require.Empty(t, movedTo(newcomer, end), "a new consumer is not rewound")
+					lose(p)
+					_, first, _ := p.master.store.QueueRange("T", 0)
+					join(runs, behind, newcomer)
+					send(sent)
+					end := first + int64(sent)
+					for range 2 { // the redirect is repeated, because a response can be lost
+						require.Equal(t, fmt.Sprint(first), movedTo(runs, read))
+					}
+					require.Equal(t, protocol.PullRetryImmediately, request(runs, protocol.PullMessage, pullFields("T", read, ""), "").Code, "the client keeps its buffer")
+					require.Empty(t, movedTo(runs, first))
+					require.Empty(t, movedTo(runs, end), "it has read them")
+					require.Empty(t, movedTo(behind, 1), "it has lost nothing")
+					require.Empty(t, movedTo(behind, end))
+					offset, _ := request(newcomer, protocol.GetMaxOffset, "topic=T queueId=0", "").Field("offset")
+					require.Equal(t, fmt.Sprint(first), offset, "the end when it joined")
+					require.Empty(t, movedTo(newcomer, end), "a new consumer is not rewound")
 
-				send(read)
-				join(late)
-				require.Equal(t, fmt.Sprint(first), movedTo(late, read))
-				request(runs, protocol.InvokeBrokerToResetOffset, fmt.Sprintf("topic=T group=G timestamp=0 isForce=true queueId=0 offset=%d", end+1), "")
-				require.Equal(t, fmt.Sprint(end+1), movedTo(late, read))
-				require.Empty(t, movedTo(late, end+1), "an admin reset overrides the rewind")
+					send(read)
+					join(late)
+					require.Equal(t, fmt.Sprint(first), movedTo(late, read))
+					request(runs, protocol.InvokeBrokerToResetOffset, fmt.Sprintf("topic=T group=G timestamp=0 isForce=true queueId=0 offset=%d", end+1), "")
+					require.Equal(t, fmt.Sprint(end+1), movedTo(late, read))
+					require.Empty(t, movedTo(late, end+1), "an admin reset overrides the rewind")
+				})
 			})
 		}
 	}

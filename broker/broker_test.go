@@ -98,66 +98,69 @@ func TestShutdownCompletesParkedPullsAndPersistsState(t *testing.T) {
 }
 
 func TestADelayedMessageIsDelivered(t *testing.T) {
-	disk, clock := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, disk, clock, nil)
-	w := dial(t, b, "10911")
-	w.call(protocol.SendMessage, sendFields("T", "queueId=1"), "now")
-	for i := range 3 {
-		w.call(protocol.SendMessage, sendFields("T", "queueId=1 properties="+props("UNIQ_KEY=U TAGS=a DELAY=2")), fmt.Sprint("d", i))
-	}
-	sentMs := b.nowMs()
-	testkit.Eventually(t, func() bool {
-		clock.Advance(500 * time.Millisecond)
-		_, end, _ := b.store.QueueRange("T", 1)
-		return end == 4
-	}, "delivered")
-	records := w.call(protocol.PullMessage, pullFields("T", 1, "queueId=1 subscription=a"), "").Body
-	require.Equal(t, []string{"d0", "d1", "d2"}, bodiesOf(t, records))
-	var m message.Message
-	require.NoError(t, message.DecodeRecord(records[:message.RecordSize(records)], &m))
-	require.GreaterOrEqual(t, m.StoreTimestampMs, sentMs+5000)
-	require.Equal(t, map[string]string{"UNIQ_KEY": "U", "TAGS": "a", "DELAY": "2", "REAL_TOPIC": "T", "REAL_QID": "1",
-		"MSG_REGION": "DefaultRegion", "TRACE_ON": "true", "CLUSTER": "DefaultCluster"}, message.ParseProperties(m.Properties))
-	require.NoError(t, b.stop())
+	withVirtualTime(t, func(t *testing.T) {
+		disk, clock := vfs.NewMem(), newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, disk, clock, nil)
+		w := dial(t, b, "10911")
+		w.call(protocol.SendMessage, sendFields("T", "queueId=1"), "now")
+		for i := range 3 {
+			w.call(protocol.SendMessage, sendFields("T", "queueId=1 properties="+props("UNIQ_KEY=U TAGS=a DELAY=2")), fmt.Sprint("d", i))
+		}
+		sentMs := b.nowMs()
+		testkit.Eventually(t, func() bool {
+			clock.Advance(500 * time.Millisecond)
+			_, end, _ := b.store.QueueRange("T", 1)
+			return end == 4
+		}, "delivered")
+		records := w.call(protocol.PullMessage, pullFields("T", 1, "queueId=1 subscription=a"), "").Body
+		require.Equal(t, []string{"d0", "d1", "d2"}, bodiesOf(t, records))
+		var m message.Message
+		require.NoError(t, message.DecodeRecord(records[:message.RecordSize(records)], &m))
+		require.GreaterOrEqual(t, m.StoreTimestampMs, sentMs+5000)
+		require.Equal(t, map[string]string{"UNIQ_KEY": "U", "TAGS": "a", "DELAY": "2", "REAL_TOPIC": "T", "REAL_QID": "1",
+			"MSG_REGION": "DefaultRegion", "TRACE_ON": "true", "CLUSTER": "DefaultCluster"}, message.ParseProperties(m.Properties))
+		require.NoError(t, b.stop())
 
-	b = newBroker(t, disk, clock, nil)
-	offset, _ := b.delays.Get(2)
-	require.EqualValues(t, 3, offset, "not delivered again after a clean shutdown")
+		b = newBroker(t, disk, clock, nil)
+		offset, _ := b.delays.Get(2)
+		require.EqualValues(t, 3, offset, "not delivered again after a clean shutdown")
+	})
 }
 
 // After a crash delayed messages may be delivered twice, but none is lost: the persisted delay offset is never ahead of
 // the fsynced deliveries.
 func TestDelayedMessagesSurviveACrash(t *testing.T) {
-	t.Parallel()
-	for seed := range 8 {
-		disk, clock := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-		b := newBroker(t, disk, clock, nil)
-		w := dial(t, b, "10911")
-		for i := range 5 {
-			w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=1")), fmt.Sprint("d", i))
-		}
-		require.NoError(t, b.store.AwaitFlush(context.Background(), b.store.Marks().Appended))
-		testkit.Eventually(t, func() bool {
-			clock.Advance(100 * time.Millisecond)
-			_, end, _ := b.store.QueueRange("T", 0)
-			return end > int64(seed%5)
-		}, "some delivered")
-		require.NoError(t, b.saveDelays())
-		crashed := disk.CrashClone(rand.New(rand.NewSource(int64(seed))))
-		require.NoError(t, b.stop())
-
-		b = newBroker(t, crashed, clock, nil)
-		w = dial(t, b, "10911")
-		testkit.Eventually(t, func() bool {
-			clock.Advance(500 * time.Millisecond)
-			seen := map[string]bool{}
-			for _, body := range bodiesOf(t, w.call(protocol.PullMessage, pullFields("T", 0, ""), "").Body) {
-				seen[body] = true
+	withVirtualTime(t, func(t *testing.T) {
+		for seed := range 8 {
+			disk, clock := vfs.NewMem(), newSteppedClock(time.UnixMilli(1_700_000_000_000))
+			b := newBroker(t, disk, clock, nil)
+			w := dial(t, b, "10911")
+			for i := range 5 {
+				w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=1")), fmt.Sprint("d", i))
 			}
-			return len(seen) == 5
-		}, fmt.Sprintf("all of them, seed %d", seed))
-		require.NoError(t, b.stop())
-	}
+			require.NoError(t, b.store.AwaitFlush(context.Background(), b.store.Marks().Appended))
+			testkit.Eventually(t, func() bool {
+				clock.Advance(100 * time.Millisecond)
+				_, end, _ := b.store.QueueRange("T", 0)
+				return end > int64(seed%5)
+			}, "some delivered")
+			require.NoError(t, b.saveDelays())
+			crashed := disk.CrashClone(rand.New(rand.NewSource(int64(seed))))
+			require.NoError(t, b.stop())
+
+			b = newBroker(t, crashed, clock, nil)
+			w = dial(t, b, "10911")
+			testkit.Eventually(t, func() bool {
+				clock.Advance(500 * time.Millisecond)
+				seen := map[string]bool{}
+				for _, body := range bodiesOf(t, w.call(protocol.PullMessage, pullFields("T", 0, ""), "").Body) {
+					seen[body] = true
+				}
+				return len(seen) == 5
+			}, fmt.Sprintf("all of them, seed %d", seed))
+			require.NoError(t, b.stop())
+		}
+	})
 }
 
 func TestAFailedStartReportsTheCause(t *testing.T) {

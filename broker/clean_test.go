@@ -57,74 +57,77 @@ func TestABrokerInMemoryKeepsItsMessages(t *testing.T) {
 
 // On a full disk, sends are rejected with the cause. They succeed again once old segments are deleted.
 func TestAFullDiskRejectsSendsAndRecovers(t *testing.T) {
-	disk, clock := vfs.NewMem(), clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10; c.DeleteWhen = "99" })
-	w := dial(t, b, "10911")
-	for i := range 60 {
-		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", 8000)).Code, i)
-	}
-	disk.SetCapacity(disk.Used() * 100 / 95)
-	send := func() *protocol.Command {
-		clock.Advance(5 * time.Second)
-		return w.call(protocol.SendMessage, sendFields("T", ""), "y")
-	}
-	testkit.Eventually(t, func() bool { return send().Code == protocol.ServiceNotAvailable }, "a send to be rejected")
-	remark := b.putError(b.store.Writeable()).Error()
-	require.Contains(t, remark, "service not available now. It may be caused by one of the following reasons: the broker's disk is full [CL:  0.9")
-	// both directories are on one partition; the one checked last may be fuller by one write
-	require.Regexp(t, "of the partition of /store(/commitlog)? are used, more than diskSpaceWarningLevelRatio=90", remark)
-	testkit.Eventually(t, func() bool { return send().Code == protocol.Success }, "sends to be accepted again")
-	low, _, _ := b.store.QueueRange("T", 0)
-	require.Positive(t, low)
-	resp := w.call(protocol.PullMessage, pullFields("T", 0, ""), "")
-	require.Equal(t, protocol.PullOffsetMoved, resp.Code)
-	next, _ := resp.Field("nextBeginOffset")
-	require.Equal(t, fmt.Sprint(low), next)
+	withVirtualTime(t, func(t *testing.T) {
+		disk, clock := vfs.NewMem(), newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, disk, clock, func(c *Config) { c.CommitLogFileSize = 64 << 10; c.DeleteWhen = "99" })
+		w := dial(t, b, "10911")
+		for i := range 60 {
+			require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", 8000)).Code, i)
+		}
+		disk.SetCapacity(disk.Used() * 100 / 95)
+		send := func() *protocol.Command {
+			clock.Advance(5 * time.Second)
+			return w.call(protocol.SendMessage, sendFields("T", ""), "y")
+		}
+		testkit.Eventually(t, func() bool { return send().Code == protocol.ServiceNotAvailable }, "a send to be rejected")
+		remark := b.putError(b.store.Writeable()).Error()
+		require.Contains(t, remark, "service not available now. It may be caused by one of the following reasons: the broker's disk is full [CL:  0.9")
+		// both directories are on one partition; the one checked last may be fuller by one write
+		require.Regexp(t, "of the partition of /store(/commitlog)? are used, more than diskSpaceWarningLevelRatio=90", remark)
+		testkit.Eventually(t, func() bool { return send().Code == protocol.Success }, "sends to be accepted again")
+		low, _, _ := b.store.QueueRange("T", 0)
+		require.Positive(t, low)
+		resp := w.call(protocol.PullMessage, pullFields("T", 0, ""), "")
+		require.Equal(t, protocol.PullOffsetMoved, resp.Code)
+		next, _ := resp.Field("nextBeginOffset")
+		require.Equal(t, fmt.Sprint(low), next)
+	})
 }
 
 func TestCleaningOnDemand(t *testing.T) {
-	t.Parallel()
-	b := newBareBroker(t, func(c *Config) { c.CommitLogFileSize = 4096; c.DeleteWhen = "99" })
-	put := func(topic string, queue int32) {
-		_, err := b.store.Put(&message.Message{Topic: topic, QueueID: queue, Body: make([]byte, 1000),
-			BornHost: b.storeHost, StoreHost: b.storeHost})
-		require.NoError(t, err)
-	}
-	require.NoError(t, b.topics.Put(protocol.NewTopicConfig("T", 1, 1, 6)))
-	for _, topic := range []string{"T", "Gone", message.ScheduleTopic} {
-		put(topic, 0)
-	}
-	b.delays.Put(1, 1) // delivered, or retention would keep the message
-	put("T", 5)
-	b.offsets.Commit("G", "T", 0, 1)
-	b.offsets.Commit("G", "T", 5, 1)
-	for range 8 {
-		put("Fresh", 0)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- b.store.Run(ctx) }()
-	b.mustCall(protocol.CleanExpiredConsumeQueue, "", "")
-	require.Equal(t, []string{"Fresh", "Gone", message.ScheduleTopic, "T"}, b.store.Topics(), "all messages are there")
-	b.clock.Advance(100 * time.Hour)
-	b.mustCall(protocol.DeleteExpiredCommitLog, "", "")
-	testkit.Eventually(t, func() bool {
-		b.clock.Advance(time.Second)
-		return b.store.Marks().Min > 4096
-	}, "old files to be deleted at once")
-	cancel()
-	require.NoError(t, <-ended)
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, func(c *Config) { c.CommitLogFileSize = 4096; c.DeleteWhen = "99" })
+		put := func(topic string, queue int32) {
+			_, err := b.store.Put(&message.Message{Topic: topic, QueueID: queue, Body: make([]byte, 1000),
+				BornHost: b.storeHost, StoreHost: b.storeHost})
+			require.NoError(t, err)
+		}
+		require.NoError(t, b.topics.Put(protocol.NewTopicConfig("T", 1, 1, 6)))
+		for _, topic := range []string{"T", "Gone", message.ScheduleTopic} {
+			put(topic, 0)
+		}
+		b.delays.Put(1, 1) // delivered, or retention would keep the message
+		put("T", 5)
+		b.offsets.Commit("G", "T", 0, 1)
+		b.offsets.Commit("G", "T", 5, 1)
+		for range 8 {
+			put("Fresh", 0)
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- b.store.Run(ctx) }()
+		b.mustCall(protocol.CleanExpiredConsumeQueue, "", "")
+		require.Equal(t, []string{"Fresh", "Gone", message.ScheduleTopic, "T"}, b.store.Topics(), "all messages are there")
+		b.advance(100 * time.Hour)
+		b.mustCall(protocol.DeleteExpiredCommitLog, "", "")
+		testkit.Eventually(t, func() bool {
+			b.advance(time.Second)
+			return b.store.Marks().Min > 4096
+		}, "old files to be deleted at once")
+		cancel()
+		require.NoError(t, <-ended)
 
-	b.mustCall(protocol.CleanExpiredConsumeQueue, "", "")
-	require.Equal(t, []string{"Fresh", message.ScheduleTopic, "T"}, b.store.Topics())
-	require.Equal(t, []int32{0}, b.store.Queues("T"), "a queue in use keeps its next offset")
-	for queueID, want := range map[int32]int64{0: 1, 5: 0} {
-		offset, _ := b.offsets.Query("G", "T", queueID)
-		require.Equal(t, want, offset, "a removed queue begins at 0 again, and so do its groups")
-	}
-	b.mustCall(protocol.CleanUnusedTopic, "", "")
-	require.Equal(t, []string{message.ScheduleTopic, "T"}, b.store.Topics(), "Fresh is in no topic table")
-	require.Equal(t, protocol.RequestCodeNotSupported, b.call(protocol.TriggerDeleteFiles, "", "").Code, "as with Java")
+		b.mustCall(protocol.CleanExpiredConsumeQueue, "", "")
+		require.Equal(t, []string{"Fresh", message.ScheduleTopic, "T"}, b.store.Topics())
+		require.Equal(t, []int32{0}, b.store.Queues("T"), "a queue in use keeps its next offset")
+		for queueID, want := range map[int32]int64{0: 1, 5: 0} {
+			offset, _ := b.offsets.Query("G", "T", queueID)
+			require.Equal(t, want, offset, "a removed queue begins at 0 again, and so do its groups")
+		}
+		b.mustCall(protocol.CleanUnusedTopic, "", "")
+		require.Equal(t, []string{message.ScheduleTopic, "T"}, b.store.Topics(), "Fresh is in no topic table")
+		require.Equal(t, protocol.RequestCodeNotSupported, b.call(protocol.TriggerDeleteFiles, "", "").Code, "as with Java")
+	})
 }
 
 // mapped is a file system that tracks which files are memory-mapped.
@@ -181,32 +184,33 @@ func (m *mapping) Close() error {
 
 // A consumer that does not read its pull responses pins a deleted segment only until the write deadline.
 func TestADeletedFileIsHeldUntilTheWriteDeadline(t *testing.T) {
-	t.Parallel()
-	const first = "/store/commitlog/00000000000000000000"
-	mem := vfs.NewMem()
-	disk, clock := &mapped{FS: mem, files: map[string]int{}}, clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, disk, clock, func(c *Config) {
-		c.CommitLogFileSize, c.DeleteWhen, c.WriteTimeoutSeconds = 512<<10, "99", 10
-		c.MaxTransferBytesOnMessageInMemory = 1 << 20
+	withVirtualTime(t, func(t *testing.T) {
+		const first = "/store/commitlog/00000000000000000000"
+		mem := vfs.NewMem()
+		disk, clock := &mapped{FS: mem, files: map[string]int{}}, newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, disk, clock, func(c *Config) {
+			c.CommitLogFileSize, c.DeleteWhen, c.WriteTimeoutSeconds = 512<<10, "99", 10
+			c.MaxTransferBytesOnMessageInMemory = 1 << 20
+		})
+		w := dial(t, b, "10911")
+		for i := range 150 {
+			require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", 8000)).Code, i)
+		}
+		slow, pulled := dial(t, b, "10911"), time.Now()
+		for range 4 {
+			slow.send(protocol.PullMessage, pullFields("T", 0, ""), "")
+		}
+		testkit.Eventually(t, func() bool { return b.store.Stats().GetFound >= 4 }, "the pulls to be served")
+		clock.Advance(100 * time.Hour)
+		require.Equal(t, protocol.Success, w.call(protocol.DeleteExpiredCommitLog, "", "").Code)
+		testkit.Eventually(t, func() bool {
+			clock.Advance(10 * time.Second)
+			there, err := vfs.Exists(mem, first)
+			return err == nil && !there
+		}, "the segment to be unlinked")
+		// the deadline has a precision of one second
+		require.True(t, disk.has(first) || time.Since(pulled) > 8*time.Second, "the consumer holds it")
+		testkit.Eventually(t, func() bool { return !disk.has(first) }, "the write deadline to release it")
+		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "y").Code)
 	})
-	w := dial(t, b, "10911")
-	for i := range 150 {
-		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), strings.Repeat("x", 8000)).Code, i)
-	}
-	slow, pulled := dial(t, b, "10911"), time.Now()
-	for range 4 {
-		slow.send(protocol.PullMessage, pullFields("T", 0, ""), "")
-	}
-	testkit.Eventually(t, func() bool { return b.store.Stats().GetFound >= 4 }, "the pulls to be served")
-	clock.Advance(100 * time.Hour)
-	require.Equal(t, protocol.Success, w.call(protocol.DeleteExpiredCommitLog, "", "").Code)
-	testkit.Eventually(t, func() bool {
-		clock.Advance(10 * time.Second)
-		there, err := vfs.Exists(mem, first)
-		return err == nil && !there
-	}, "the segment to be unlinked")
-	// the deadline has a precision of one second
-	require.True(t, disk.has(first) || time.Since(pulled) > 8*time.Second, "the consumer holds it")
-	testkit.Eventually(t, func() bool { return !disk.has(first) }, "the write deadline to release it")
-	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "y").Code)
 }

@@ -204,15 +204,17 @@ func TestMembersAreNotifiedOfJoinsAndLeaves(t *testing.T) {
 }
 
 func TestAClientWithoutHeartbeatsExpires(t *testing.T) {
-	b := newBareBroker(t, nil)
-	runSessionsFor(t, b)
-	b.mustCall(protocol.HeartBeat, "", heartbeatBody("a", "g", 0, false, "T"))
-	require.NoError(t, b.clock.BlockUntilContext(context.Background(), 1))
-	b.clock.Advance(120 * time.Second)
-	_, ok := b.clients.Consumers.Group("g")
-	require.True(t, ok)
-	require.NoError(t, b.clock.BlockUntilContext(context.Background(), 1))
-	b.clock.Advance(10 * time.Second)
-	testkit.Eventually(t, func() bool { _, ok := b.clients.Consumers.Group("g"); return !ok }, "the group is empty")
-	testkit.Eventually(t, func() bool { b.peer.mu.Lock(); defer b.peer.mu.Unlock(); return b.peer.closed }, "the connection is closed")
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, nil)
+		runSessionsFor(t, b)
+		b.mustCall(protocol.HeartBeat, "", heartbeatBody("a", "g", 0, false, "T"))
+		require.NoError(t, b.clock.BlockUntilContext(context.Background(), 1))
+		b.advance(120 * time.Second)
+		_, ok := b.clients.Consumers.Group("g")
+		require.True(t, ok)
+		require.NoError(t, b.clock.BlockUntilContext(context.Background(), 1))
+		b.advance(10 * time.Second)
+		testkit.Eventually(t, func() bool { _, ok := b.clients.Consumers.Group("g"); return !ok }, "the group is empty")
+		testkit.Eventually(t, func() bool { b.peer.mu.Lock(); defer b.peer.mu.Unlock(); return b.peer.closed }, "the connection is closed")
+	})
 }

@@ -34,10 +34,12 @@ func TestTheConsoleLearnsTheUserOfADenial(t *testing.T) {
 }
 
 func TestASlaveReportsWhyItDoesNotReplicate(t *testing.T) {
-	p := newPair(t, nil)
-	p.stop(p.master)
-	p.until("the slave reports its error", func() bool {
-		return strings.Contains(string(p.call(p.slave, protocol.GetBrokerRuntimeInfo, diagnostics.Field+"=true", "").Body), "replicationError")
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, nil)
+		p.stop(p.master)
+		p.until("the slave reports its error", func() bool {
+			return strings.Contains(string(p.call(p.slave, protocol.GetBrokerRuntimeInfo, diagnostics.Field+"=true", "").Body), "replicationError")
+		})
 	})
 }
 

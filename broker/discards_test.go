@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -266,7 +265,6 @@ func TestTheBalanceOfAGroupThatPops(t *testing.T) {
 		require.Equal(t, diagnostics.Balance{Stored: 6, Consumed: 1, Inflight: 2, Filtered: 3}, balanceOfT(t, f.w.call))
 		for range 20 {
 			f.clock.Advance(time.Second)
-			synctest.Wait()
 		}
 		require.Equal(t, diagnostics.Balance{Stored: 6, Consumed: 1, Retried: 2, Filtered: 3}, balanceOfT(t, f.w.call))
 	})
@@ -385,28 +383,31 @@ func TestAPowerLossIsReportedOnlyWithAsyncFlush(t *testing.T) {
 }
 
 func TestUnresolvedAndRolledBackTransactionsAreRecorded(t *testing.T) {
-	f := newTxnFixture(t, func(c *Config) { c.TransactionCheckMax = 1 })
-	f.end(f.send("undone", ""), protocol.TransactionRollback, "")
-	f.send("unknown", "")
-	f.round(31 * time.Second)
-	f.nextCheckBack()
-	f.round(31 * time.Second)
-	require.Len(t, f.b.records(message.TransCheckMaxTimeTopic), 1)
-	require.Equal(t, map[string]int64{"T//rolled-back": 1, "T//transaction-unresolved": 1}, discardCounts(f.b.Broker))
-	require.Equal(t, "id-unknown", f.b.diagnosis.Report().Discards[1].Places[0].MessageID)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, func(c *Config) { c.TransactionCheckMax = 1 })
+		f.end(f.send("undone", ""), protocol.TransactionRollback, "")
+		f.send("unknown", "")
+		f.round(31 * time.Second)
+		f.nextCheckBack()
+		f.round(31 * time.Second)
+		require.Len(t, f.b.records(message.TransCheckMaxTimeTopic), 1)
+		require.Equal(t, map[string]int64{"T//rolled-back": 1, "T//transaction-unresolved": 1}, discardCounts(f.b.Broker))
+		require.Equal(t, "id-unknown", f.b.diagnosis.Report().Discards[1].Places[0].MessageID)
+	})
 }
 
 func TestSkippedAndDiscardedMessagesAreNotChartedAsConsumed(t *testing.T) {
-	t.Parallel()
-	h := newHistoryBroker(t)
-	require.Zero(t, h.call(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","consumeEnable":true,"retryQueueNums":0}`).Code)
-	_, phyOffset, _ := message.ParseOffsetMsgID(h.produce(30, "")[0])
-	h.must(protocol.PullMessage, pullFields("T", 0, ""))
-	h.must(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G delayLevel=0 offset=", phyOffset))
-	h.must(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=10")
-	h.totals("groupName=G")
-	h.must(protocol.InvokeBrokerToResetOffset, "group=G topic=T timestamp=-1 isForce=true")
-	require.Equal(t, counts{"in": 30, "delivered": 30, "failed": 1, "consumed": 9, "lag": 0}, h.totals("groupName=G"))
+	withVirtualTime(t, func(t *testing.T) {
+		h := newHistoryBroker(t)
+		require.Zero(t, h.call(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","consumeEnable":true,"retryQueueNums":0}`).Code)
+		_, phyOffset, _ := message.ParseOffsetMsgID(h.produce(30, "")[0])
+		h.must(protocol.PullMessage, pullFields("T", 0, ""))
+		h.must(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G delayLevel=0 offset=", phyOffset))
+		h.must(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=10")
+		h.totals("groupName=G")
+		h.must(protocol.InvokeBrokerToResetOffset, "group=G topic=T timestamp=-1 isForce=true")
+		require.Equal(t, counts{"in": 30, "delivered": 30, "failed": 1, "consumed": 9, "lag": 0}, h.totals("groupName=G"))
+	})
 }
 
 func TestEachKindOfConsumerThatStartsLateIsRecorded(t *testing.T) {

@@ -23,11 +23,11 @@ import (
 // historyBroker is a running Broker with a fake clock and a topic T with one queue.
 type historyBroker struct {
 	*testConn
-	clock *clockwork.FakeClock
+	clock *steppedClock
 }
 
 func newHistoryBroker(t *testing.T) historyBroker {
-	clock, network := clockwork.NewFakeClockAt(time.Unix(1_700_000_000, 0)), new(remotingtest.Network)
+	clock, network := newSteppedClock(time.Unix(1_700_000_000, 0)), new(remotingtest.Network)
 	b := startBroker(t, network, Deps{FS: vfs.NewMem(), Listen: network.Listen, Dial: network.Dial, Clock: clock}, func(cfg *Config) { cfg.MessageDelayLevel = "1s 1s 1s 1s" })
 	h := historyBroker{dial(t, b, "10911"), clock}
 	h.makeTopic(1)
@@ -83,70 +83,73 @@ func (h historyBroker) rates() (rates timeseries.Rates) {
 type counts = map[timeseries.Metric]int
 
 func TestHistoryCountsEachProducedMessageOnce(t *testing.T) {
-	t.Parallel()
-	h := newHistoryBroker(t)
-	h.produce(10, "")
-	for _, property := range []string{"DELAY=1", "DELAY=0", "TIMER_DELAY_SEC=2", "__SHARDINGKEY=k", "__SHARDINGKEY=k DELAY=1", "TRAN_MSG=true PGROUP=P"} {
-		h.produce(1, "properties="+props(property))
-	}
-	require.NotZero(t, h.call(protocol.SendMessage, sendFields("T", "queueId=99"), "body").Code)
-	require.NotZero(t, h.call(protocol.SendMessage, sendFields("no/such", "queueId=0"), "body").Code)
-	require.Equal(t, counts{"in": 16, "rejected": 1, "lag": 0}, h.totals("topicName=T"))
-	require.InDelta(t, 16.0/30, h.rates().Topics["T"], 0.001)
-	testkit.Eventually(t, func() bool {
-		h.totals("")
-		end, _ := h.must(protocol.GetMaxOffset, "topic=T queueId=0").Field("offset")
-		return end == "15"
-	}, "the delivery of the delayed messages")
-	require.Equal(t, counts{"in": 16, "rejected": 2, "lag": 0}, h.totals(""))
+	withVirtualTime(t, func(t *testing.T) {
+		h := newHistoryBroker(t)
+		h.produce(10, "")
+		for _, property := range []string{"DELAY=1", "DELAY=0", "TIMER_DELAY_SEC=2", "__SHARDINGKEY=k", "__SHARDINGKEY=k DELAY=1", "TRAN_MSG=true PGROUP=P"} {
+			h.produce(1, "properties="+props(property))
+		}
+		require.NotZero(t, h.call(protocol.SendMessage, sendFields("T", "queueId=99"), "body").Code)
+		require.NotZero(t, h.call(protocol.SendMessage, sendFields("no/such", "queueId=0"), "body").Code)
+		require.Equal(t, counts{"in": 16, "rejected": 1, "lag": 0}, h.totals("topicName=T"))
+		require.InDelta(t, 16.0/30, h.rates().Topics["T"], 0.001)
+		testkit.Eventually(t, func() bool {
+			h.totals("")
+			end, _ := h.must(protocol.GetMaxOffset, "topic=T queueId=0").Field("offset")
+			return end == "15"
+		}, "the delivery of the delayed messages")
+		require.Equal(t, counts{"in": 16, "rejected": 2, "lag": 0}, h.totals(""))
+	})
 }
 
 func TestHistoryOfAGroupThatPulls(t *testing.T) {
-	t.Parallel()
-	h := newHistoryBroker(t)
-	commit := func(offset int) {
-		h.must(protocol.UpdateConsumerOffset, fmt.Sprint("consumerGroup=G topic=T queueId=0 commitOffset=", offset))
-	}
-	ids := h.produce(50, "")
-	h.must(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=30"))
-	commit(0)
-	for _, id := range ids[:2] {
-		_, phyOffset, _ := message.ParseOffsetMsgID(id)
-		h.must(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G delayLevel=0 originTopic=T maxReconsumeTimes=16 offset=", phyOffset))
-	}
-	require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "lag": 50}, h.totals("groupName=G"), "the client only has them in its cache")
-	require.EqualValues(t, 30, h.rates().Groups["G"].Inflight)
-	commit(12)
-	require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "consumed": 10, "lag": 38}, h.totals("groupName=G"))
-	require.InDelta(t, 10.0/60, h.rates().Groups["G"].Consumed, 0.001)
-	commit(50)
-	require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "consumed": 28, "lag": 0}, h.totals(""), "20 were skipped")
-	require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "lag": 0}, h.totals("topicName=T"))
+	withVirtualTime(t, func(t *testing.T) {
+		h := newHistoryBroker(t)
+		commit := func(offset int) {
+			h.must(protocol.UpdateConsumerOffset, fmt.Sprint("consumerGroup=G topic=T queueId=0 commitOffset=", offset))
+		}
+		ids := h.produce(50, "")
+		h.must(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=30"))
+		commit(0)
+		for _, id := range ids[:2] {
+			_, phyOffset, _ := message.ParseOffsetMsgID(id)
+			h.must(protocol.ConsumerSendMsgBack, fmt.Sprint("group=G delayLevel=0 originTopic=T maxReconsumeTimes=16 offset=", phyOffset))
+		}
+		require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "lag": 50}, h.totals("groupName=G"), "the client only has them in its cache")
+		require.EqualValues(t, 30, h.rates().Groups["G"].Inflight)
+		commit(12)
+		require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "consumed": 10, "lag": 38}, h.totals("groupName=G"))
+		require.InDelta(t, 10.0/60, h.rates().Groups["G"].Consumed, 0.001)
+		commit(50)
+		require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "consumed": 28, "lag": 0}, h.totals(""), "20 were skipped")
+		require.Equal(t, counts{"in": 50, "delivered": 30, "failed": 2, "lag": 0}, h.totals("topicName=T"))
+	})
 }
 
 func TestHistoryOfAGroupThatPops(t *testing.T) {
 	t.Parallel()
 	for _, order := range []string{"order=false", "order=true"} {
 		t.Run(order, func(t *testing.T) {
-			t.Parallel()
-			h := newHistoryBroker(t)
-			h.produce(10, "")
-			pop := func() []protocol.PopReceipt {
-				_, receipts := popped(t, h.call(protocol.PopMessage, popFields("T", "maxMsgNums=32 invisibleTime=45000 "+order), ""))
-				return receipts
-			}
-			for _, r := range pop()[:4] {
-				require.Zero(t, h.ack(protocol.AckMessage, ackFields("T", r), r).Code)
-			}
-			require.Equal(t, counts{"in": 10, "delivered": 10, "consumed": 4, "lag": 6}, h.totals("groupName=G"))
-			now := h.rates().Groups["G"]
-			require.Equal(t, []int64{6, 30_000}, []int64{now.Inflight, now.OldestMs})
+			withVirtualTime(t, func(t *testing.T) {
+				h := newHistoryBroker(t)
+				h.produce(10, "")
+				pop := func() []protocol.PopReceipt {
+					_, receipts := popped(t, h.call(protocol.PopMessage, popFields("T", "maxMsgNums=32 invisibleTime=45000 "+order), ""))
+					return receipts
+				}
+				for _, r := range pop()[:4] {
+					require.Zero(t, h.ack(protocol.AckMessage, ackFields("T", r), r).Code)
+				}
+				require.Equal(t, counts{"in": 10, "delivered": 10, "consumed": 4, "lag": 6}, h.totals("groupName=G"))
+				now := h.rates().Groups["G"]
+				require.Equal(t, []int64{6, 30_000}, []int64{now.Inflight, now.OldestMs})
 
-			h.totals("")
-			testkit.Eventually(t, func() bool { return order == "order=true" || h.totals("groupName=G")["failed"] == 6 }, "the retries")
-			require.Len(t, pop(), 6)
-			require.Equal(t, counts{"in": 10, "delivered": 16, "consumed": 4, "failed": 6, "lag": 6}, h.totals("groupName=G"))
-			require.Equal(t, h.clock.Since(time.Unix(1_700_000_000, 0)).Milliseconds(), h.rates().Groups["G"].OldestMs, "a retry does not reset the age")
+				h.totals("")
+				testkit.Eventually(t, func() bool { return order == "order=true" || h.totals("groupName=G")["failed"] == 6 }, "the retries")
+				require.Len(t, pop(), 6)
+				require.Equal(t, counts{"in": 10, "delivered": 16, "consumed": 4, "failed": 6, "lag": 6}, h.totals("groupName=G"))
+				require.Equal(t, h.clock.Since(time.Unix(1_700_000_000, 0)).Milliseconds(), h.rates().Groups["G"].OldestMs, "a retry does not reset the age")
+			})
 		})
 	}
 }

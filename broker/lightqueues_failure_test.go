@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testkit"
@@ -124,27 +123,29 @@ func (f *scarceInodes) Usage(dir string) (vfs.Usage, error) {
 }
 
 func TestALackOfInodesRejectsOnlyNewLiteTopics(t *testing.T) {
-	disk, clock := &scarceInodes{FS: vfs.NewMem()}, clockwork.NewFakeClock()
-	disk.free.Store(1024 + 3) // the reserve, and one light queue
-	b := newBroker(t, disk, clock, withLightQueues)
-	w := dial(t, b, "10911")
-	sendNew := func() *protocol.Command {
-		return w.call(protocol.SendMessage, sendFields("T", "properties="+props("__LITE_TOPIC=b")), "b0")
-	}
-	w.sendWithProps("__LITE_TOPIC=a", "a0")
-	resp := sendNew()
-	require.Equal(t, protocol.LMQQuotaExceeded, resp.Code)
-	require.Contains(t, resp.Remark, "%LMQ%$T$b cannot be created: the partition of /store/consumequeue has too few free inodes")
-	w.sendWithProps("__LITE_TOPIC=a", "a1")
-	w.sendWithProps("", "ordinary")
+	withVirtualTime(t, func(t *testing.T) {
+		disk, clock := &scarceInodes{FS: vfs.NewMem()}, newSteppedClock(time.Now())
+		disk.free.Store(1024 + 3) // the reserve, and one light queue
+		b := newBroker(t, disk, clock, withLightQueues)
+		w := dial(t, b, "10911")
+		sendNew := func() *protocol.Command {
+			return w.call(protocol.SendMessage, sendFields("T", "properties="+props("__LITE_TOPIC=b")), "b0")
+		}
+		w.sendWithProps("__LITE_TOPIC=a", "a0")
+		resp := sendNew()
+		require.Equal(t, protocol.LMQQuotaExceeded, resp.Code)
+		require.Contains(t, resp.Remark, "%LMQ%$T$b cannot be created: the partition of /store/consumequeue has too few free inodes")
+		w.sendWithProps("__LITE_TOPIC=a", "a1")
+		w.sendWithProps("", "ordinary")
 
-	disk.free.Store(1 << 19)
-	testkit.Eventually(t, func() bool {
-		clock.Advance(time.Second)
-		return sendNew().Code == protocol.Success
-	}, "the Broker notices the free inodes")
-	require.NoError(t, b.stop())
-	b = newBroker(t, disk, clock, withLightQueues)
-	require.Equal(t, "[a0 a1] [b0]", fmt.Sprint(b.lightBodies("%LMQ%$T$a"), b.lightBodies("%LMQ%$T$b")))
-	require.Len(t, b.records("T"), 4, "a rejected message is not stored")
+		disk.free.Store(1 << 19)
+		testkit.Eventually(t, func() bool {
+			clock.Advance(time.Second)
+			return sendNew().Code == protocol.Success
+		}, "the Broker notices the free inodes")
+		require.NoError(t, b.stop())
+		b = newBroker(t, disk, clock, withLightQueues)
+		require.Equal(t, "[a0 a1] [b0]", fmt.Sprint(b.lightBodies("%LMQ%$T$a"), b.lightBodies("%LMQ%$T$b")))
+		require.Len(t, b.records("T"), 4, "a rejected message is not stored")
+	})
 }

@@ -44,30 +44,32 @@ func (l *liveBroker) lightBodies(name string) (bodies []string) {
 }
 
 func TestTheFieldLiteTopicSelectsALightQueue(t *testing.T) {
-	b := newBareBroker(t, withLightQueues)
-	runStore(t, b.Broker)
-	b.runParked()
-	b.mustSend("T", "properties="+props("__LITE_TOPIC=bob"), "for bob")
-	waiting := b.poll(pullFields("T", 0, "liteTopic=alice sysFlag=6"))
-	b.mustSend("T", "properties="+props("__LITE_TOPIC=bob"), "for bob again")
-	require.Empty(t, waiting)
-	b.clock.Advance(time.Second)
-	b.mustSend("T", "queueId=2 properties="+props("__LITE_TOPIC=alice"), "for alice")
-	require.Equal(t, []string{"for alice"}, bodiesOf(t, (<-waiting).Body))
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, withLightQueues)
+		runStore(t, b.Broker)
+		b.runParked()
+		b.mustSend("T", "properties="+props("__LITE_TOPIC=bob"), "for bob")
+		waiting := b.poll(pullFields("T", 0, "liteTopic=alice sysFlag=6"))
+		b.mustSend("T", "properties="+props("__LITE_TOPIC=bob"), "for bob again")
+		require.Empty(t, waiting)
+		b.advance(time.Second)
+		b.mustSend("T", "queueId=2 properties="+props("__LITE_TOPIC=alice"), "for alice")
+		require.Equal(t, []string{"for alice"}, bodiesOf(t, (<-waiting).Body))
 
-	batch := message.AppendBatchItem(message.AppendBatchItem(nil, 0, []byte("batched"), props("__LITE_TOPIC=bob")), 0, []byte("plain"), "")
-	b.mustSend("T", "batch=true", string(batch))
-	resp := b.mustCall(protocol.PullMessage, pullFields("T", 1, "liteTopic=bob sysFlag=5 commitOffset=1"), "")
-	require.Equal(t, []string{"for bob again", "batched"}, bodiesOf(t, resp.Body))
-	require.Equal(t, map[int32]int64{0: 1}, b.offsets.QueryAll("G", "%LMQ%$T$bob"))
-	require.Empty(t, b.offsets.QueryAll("G", "T"))
-	require.Equal(t, protocol.PullNotFound, b.call(protocol.PullMessage, pullFields("T", 0, "liteTopic=bob queueId=1"), "").Code)
-	resp = b.mustCall(protocol.SearchOffsetByTimestamp, fmt.Sprint("topic=T queueId=0 liteTopic=bob timestamp=", b.nowMs()), "")
-	require.EqualValues(t, 2, number(t, resp, "offset"))
+		batch := message.AppendBatchItem(message.AppendBatchItem(nil, 0, []byte("batched"), props("__LITE_TOPIC=bob")), 0, []byte("plain"), "")
+		b.mustSend("T", "batch=true", string(batch))
+		resp := b.mustCall(protocol.PullMessage, pullFields("T", 1, "liteTopic=bob sysFlag=5 commitOffset=1"), "")
+		require.Equal(t, []string{"for bob again", "batched"}, bodiesOf(t, resp.Body))
+		require.Equal(t, map[int32]int64{0: 1}, b.offsets.QueryAll("G", "%LMQ%$T$bob"))
+		require.Empty(t, b.offsets.QueryAll("G", "T"))
+		require.Equal(t, protocol.PullNotFound, b.call(protocol.PullMessage, pullFields("T", 0, "liteTopic=bob queueId=1"), "").Code)
+		resp = b.mustCall(protocol.SearchOffsetByTimestamp, fmt.Sprint("topic=T queueId=0 liteTopic=bob timestamp=", b.nowMs()), "")
+		require.EqualValues(t, 2, number(t, resp, "offset"))
 
-	b.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
-	require.Zero(t, b.store.LightQueueCount())
-	require.Empty(t, b.offsets.TopicsOf("G"))
+		b.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
+		require.Zero(t, b.store.LightQueueCount())
+		require.Empty(t, b.offsets.TopicsOf("G"))
+	})
 }
 
 func TestLightQueuesAndGroupsExistWithoutBeingCreated(t *testing.T) {
@@ -143,55 +145,59 @@ func TestASendNeedsThePermissionForItsLightQueues(t *testing.T) {
 
 // Messages that wait enter their light queues once, when they are delivered. Offsets and deletions reach the slave.
 func TestLightQueuesOutliveTheirMaster(t *testing.T) {
-	p := newPair(t, withLightQueues)
-	w := dial(t, p.master, "10911")
-	const name = "%LMQ%$T$a"
-	half := w.mustServe(protocol.SendMessage, sendFields("T", fmt.Sprintf("sysFlag=4 bornTimestamp=%d properties=%s", p.clock.Now().UnixMilli(),
-		props("TRAN_MSG=true PGROUP=P UNIQ_KEY=id-committed __LITE_TOPIC=a"))), "committed")
-	w.sendWithProps("__LITE_TOPIC=a DELAY=1", "delayed")
-	w.sendWithProps("__LITE_TOPIC=a TIMER_DELAY_SEC=5", "scheduled")
-	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%gone,"+name, "now")
-	require.Equal(t, []string{"now"}, p.master.lightBodies(name))
-	id, _ := half.Field("msgId")
-	_, phyOffset, err := message.ParseOffsetMsgID(id)
-	require.NoError(t, err)
-	w.mustServe(protocol.EndTransaction, fmt.Sprintf("producerGroup=P tranStateTableOffset=0 commitLogOffset=%d commitOrRollback=8 msgId=id-committed", phyOffset), "")
-	for _, topic := range []string{name, "%LMQ%gone"} {
-		w.mustServe(protocol.UpdateConsumerOffset, "consumerGroup=%LMQ%G queueId=0 commitOffset=1 topic="+topic, "")
-	}
-	want := []string{"now", "committed", "delayed", "scheduled"}
-	p.until("the slave has the messages and offsets", func() bool {
-		return slices.Equal(p.slave.lightBodies(name), want) && len(p.slave.offsets.TopicsOf("%LMQ%G")) == 2
-	})
-	w.mustServe(protocol.DeleteTopicInBroker, "topic=%LMQ%gone", "")
-	p.until("the slave deletes the queue", func() bool { return p.slave.store.LightQueueCount() == 1 })
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, withLightQueues)
+		w := dial(t, p.master, "10911")
+		const name = "%LMQ%$T$a"
+		half := w.mustServe(protocol.SendMessage, sendFields("T", fmt.Sprintf("sysFlag=4 bornTimestamp=%d properties=%s", p.clock.Now().UnixMilli(),
+			props("TRAN_MSG=true PGROUP=P UNIQ_KEY=id-committed __LITE_TOPIC=a"))), "committed")
+		w.sendWithProps("__LITE_TOPIC=a DELAY=1", "delayed")
+		w.sendWithProps("__LITE_TOPIC=a TIMER_DELAY_SEC=5", "scheduled")
+		w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%gone,"+name, "now")
+		require.Equal(t, []string{"now"}, p.master.lightBodies(name))
+		id, _ := half.Field("msgId")
+		_, phyOffset, err := message.ParseOffsetMsgID(id)
+		require.NoError(t, err)
+		w.mustServe(protocol.EndTransaction, fmt.Sprintf("producerGroup=P tranStateTableOffset=0 commitLogOffset=%d commitOrRollback=8 msgId=id-committed", phyOffset), "")
+		for _, topic := range []string{name, "%LMQ%gone"} {
+			w.mustServe(protocol.UpdateConsumerOffset, "consumerGroup=%LMQ%G queueId=0 commitOffset=1 topic="+topic, "")
+		}
+		want := []string{"now", "committed", "delayed", "scheduled"}
+		p.until("the slave has the messages and offsets", func() bool {
+			return slices.Equal(p.slave.lightBodies(name), want) && len(p.slave.offsets.TopicsOf("%LMQ%G")) == 2
+		})
+		w.mustServe(protocol.DeleteTopicInBroker, "topic=%LMQ%gone", "")
+		p.until("the slave deletes the queue", func() bool { return p.slave.store.LightQueueCount() == 1 })
 
-	p.promote()
-	require.Equal(t, []string{name}, p.master.offsets.TopicsOf("%LMQ%G"))
-	w = dial(t, p.master, "10911")
-	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%gone,"+name, "later")
-	require.Equal(t, []string{"later"}, p.master.lightBodies("%LMQ%gone"))
-	require.Equal(t, append(want, "later"), p.master.lightBodies(name))
+		p.promote()
+		require.Equal(t, []string{name}, p.master.offsets.TopicsOf("%LMQ%G"))
+		w = dial(t, p.master, "10911")
+		w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%gone,"+name, "later")
+		require.Equal(t, []string{"later"}, p.master.lightBodies("%LMQ%gone"))
+		require.Equal(t, append(want, "later"), p.master.lightBodies(name))
+	})
 }
 
 func TestALightQueueIsPoppedByItsOwnOffsets(t *testing.T) {
-	p := newPair(t, withLightQueues)
-	w := dial(t, p.master, "10911")
-	w.sendWithProps("", "shifts the topic's offsets")
-	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "acknowledged")
-	w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "retried")
-	pop := func() *protocol.Command {
-		return p.call(p.master, protocol.PopMessage, popFields("%LMQ%a", ""), "")
-	}
-	resp := pop()
-	offsets, _ := resp.Field("msgOffsetInfo")
-	require.Equal(t, "0 0 0,1", offsets)
-	_, receipts := popped(t, resp)
-	receipts[0].Offset = 0 // clients take it from msgOffsetInfo
-	require.Equal(t, protocol.Success, w.ack(protocol.AckMessage, ackFields("%LMQ%a", receipts[0]), receipts[0]).Code)
-	p.until("the retry is stored", func() bool { return len(p.master.records("%RETRY%G_%LMQ%a")) > 0 })
-	require.Equal(t, []string{"retried"}, bodiesOf(t, pop().Body))
-	require.Equal(t, []string{"acknowledged", "retried"}, p.master.lightBodies("%LMQ%a"))
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, withLightQueues)
+		w := dial(t, p.master, "10911")
+		w.sendWithProps("", "shifts the topic's offsets")
+		w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "acknowledged")
+		w.sendWithProps("INNER_MULTI_DISPATCH=%LMQ%a", "retried")
+		pop := func() *protocol.Command {
+			return p.call(p.master, protocol.PopMessage, popFields("%LMQ%a", ""), "")
+		}
+		resp := pop()
+		offsets, _ := resp.Field("msgOffsetInfo")
+		require.Equal(t, "0 0 0,1", offsets)
+		_, receipts := popped(t, resp)
+		receipts[0].Offset = 0 // clients take it from msgOffsetInfo
+		require.Equal(t, protocol.Success, w.ack(protocol.AckMessage, ackFields("%LMQ%a", receipts[0]), receipts[0]).Code)
+		p.until("the retry is stored", func() bool { return len(p.master.records("%RETRY%G_%LMQ%a")) > 0 })
+		require.Equal(t, []string{"retried"}, bodiesOf(t, pop().Body))
+		require.Equal(t, []string{"acknowledged", "retried"}, p.master.lightBodies("%LMQ%a"))
+	})
 }
 
 // The process is killed after a deletion and before the next save of the offsets.

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -67,13 +66,6 @@ type liveMember struct {
 type logBuffer struct{ testkit.LogBuffer }
 
 func (l *logBuffer) contains(what string) bool { return strings.Contains(l.String(), what) }
-
-// withVirtualTime runs a test whose clock advances only while all goroutines are blocked. A busy machine or slow disk
-// then never causes an election, and the test can use the default timeouts.
-func withVirtualTime(t *testing.T, test func(t *testing.T)) {
-	t.Parallel()
-	synctest.Test(t, test)
-}
 
 // newMemberGroup starts a group and waits until all replicas are in sync. The first one is the master.
 func newMemberGroup(t *testing.T) *memberGroup {

@@ -151,40 +151,43 @@ func TestCheckBacksGoToClientsThatMayEndTheTransaction(t *testing.T) {
 }
 
 func TestScheduledMessageIsRecalledOnlyFromItsTopic(t *testing.T) {
-	t.Parallel()
-	f := newTimerFixture(t, func(c *Config) {
-		c.AuthenticationEnabled, c.AuthorizationEnabled, c.AuthenticationWhitelist, c.AuthorizationWhitelist = true, true, "10", "10"
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTimerFixture(t, func(c *Config) {
+			c.AuthenticationEnabled, c.AuthorizationEnabled, c.AuthenticationWhitelist, c.AuthorizationWhitelist = true, true, "10", "10"
+		})
+		for _, body := range []string{"a", "b", "c", "d", "last"} {
+			f.sent(body, f.at(5_000))
+		}
+		for key, topic := range map[string]string{"id-a": "T", "T+id-b": "T", "id-c": "U", "T+id-d": "U"} {
+			require.Zero(t, f.w.call(protocol.SendMessage, sendFields(topic, "properties="+props(f.at(5_000)+" TIMER_DEL_UNIQKEY="+key)), "x").Code)
+		}
+		f.sent("later", f.at(60_000))
+		testkit.Eventually(t, func() bool {
+			waiting, _ := f.b.timer.Waiting((timerStartMs + 60_000) / 1000 * 1000)
+			return waiting == 1
+		}, "all messages are in the timer wheel")
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second)
+			return strings.Contains(fmt.Sprint(f.bodies()), "later")
+		}, "all are due")
+		require.Equal(t, []string{"c", "d", "last", "later"}, f.bodies())
 	})
-	for _, body := range []string{"a", "b", "c", "d", "last"} {
-		f.sent(body, f.at(5_000))
-	}
-	for key, topic := range map[string]string{"id-a": "T", "T+id-b": "T", "id-c": "U", "T+id-d": "U"} {
-		require.Zero(t, f.w.call(protocol.SendMessage, sendFields(topic, "properties="+props(f.at(5_000)+" TIMER_DEL_UNIQKEY="+key)), "x").Code)
-	}
-	f.sent("later", f.at(60_000))
-	testkit.Eventually(t, func() bool {
-		waiting, _ := f.b.timer.Waiting((timerStartMs + 60_000) / 1000 * 1000)
-		return waiting == 1
-	}, "all messages are in the timer wheel")
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second)
-		return strings.Contains(fmt.Sprint(f.bodies()), "later")
-	}, "all are due")
-	require.Equal(t, []string{"c", "d", "last", "later"}, f.bodies())
 }
 
 func TestClientsOfAProxyAreRateLimited(t *testing.T) {
-	for rule, closed := range map[string]bool{"user:shop": true, "address:10.1.2.3": true, "topic:T": false} {
-		w := newTenant(t, func(c *Config) {
-			c.SendLimits, c.AuthenticationEnabled, c.UnlimitedAddresses = rule+"=1B", closed, "127.0.0.1"
-			c.InitAuthenticationUser, c.InnerClientCredentials = `{"username":"shop","password":"pw"}`, innerKeys
-		})
-		req := w.b.auth.Guard.Sign(access.As(t.Context(), "shop"), remotingtest.Request(protocol.SendMessage, sendFields("T", ""), hundredBytes), "10.1.2.3:7")
-		w.WriteFrame(req)
-		require.Equal(t, protocol.Success, w.readResponse().Code)
-		w.WriteFrame(req)
-		w.requireRejected(rule)
-	}
+	withVirtualTime(t, func(t *testing.T) {
+		for rule, closed := range map[string]bool{"user:shop": true, "address:10.1.2.3": true, "topic:T": false} {
+			w := newTenant(t, func(c *Config) {
+				c.SendLimits, c.AuthenticationEnabled, c.UnlimitedAddresses = rule+"=1B", closed, "127.0.0.1"
+				c.InitAuthenticationUser, c.InnerClientCredentials = `{"username":"shop","password":"pw"}`, innerKeys
+			})
+			req := w.b.auth.Guard.Sign(access.As(t.Context(), "shop"), remotingtest.Request(protocol.SendMessage, sendFields("T", ""), hundredBytes), "10.1.2.3:7")
+			w.WriteFrame(req)
+			require.Equal(t, protocol.Success, w.readResponse().Code)
+			w.WriteFrame(req)
+			w.requireRejected(rule)
+		}
+	})
 }
 
 func TestBrokerWithoutAuthenticationHidesInternalPasswords(t *testing.T) {

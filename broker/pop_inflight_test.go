@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/pop"
@@ -21,9 +20,9 @@ import (
 )
 
 // limited starts a Broker that blocks a queue when more than three of its messages are in flight.
-func limited(t *testing.T) (*liveBroker, *testConn, *clockwork.FakeClock) {
+func limited(t *testing.T) (*liveBroker, *testConn, *steppedClock) {
 	t.Helper()
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
+	clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
 	b := newBroker(t, vfs.NewMem(), clock, func(cfg *Config) { cfg.EnablePopMessageThreshold, cfg.PopInflightMessageThreshold = true, 3 })
 	w := dial(t, b, "10911")
 	for i := range 12 {
@@ -68,27 +67,28 @@ func TestTooManyMessagesInFlight(t *testing.T) {
 
 // A parked pop gets the next messages as soon as enough messages are acknowledged or expire.
 func TestPopsWaitUntilFewerAreInFlight(t *testing.T) {
-	t.Parallel()
-	b, w, clock := limited(t)
-	waiting := popFields("T", "maxMsgNums=4 pollTime=300000")
-	_, receipts := popped(t, w.call(protocol.PopMessage, waiting, ""))
-	other := dial(t, b, "10911")
-	other.send(protocol.PopMessage, waiting, "")
-	testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the next pop waits")
-	require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[2]), receipts[2]).Code)
-	require.Equal(t, []string{"m4", "m5", "m6", "m7"}, bodiesOf(t, other.readResponse().Body))
+	withVirtualTime(t, func(t *testing.T) {
+		b, w, clock := limited(t)
+		waiting := popFields("T", "maxMsgNums=4 pollTime=300000")
+		_, receipts := popped(t, w.call(protocol.PopMessage, waiting, ""))
+		other := dial(t, b, "10911")
+		other.send(protocol.PopMessage, waiting, "")
+		testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the next pop waits")
+		require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[2]), receipts[2]).Code)
+		require.Equal(t, []string{"m4", "m5", "m6", "m7"}, bodiesOf(t, other.readResponse().Body))
 
-	other.send(protocol.PopMessage, waiting, "")
-	testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the next pop waits")
-	testkit.Eventually(t, func() bool { clock.Advance(200 * time.Millisecond); return b.parked.Len() == 0 }, "it is woken")
-	got := bodiesOf(t, other.readResponse().Body)
-	require.NotEmpty(t, got)
-	// A redelivery is stored just before the in-flight count drops, so the pop may have got only redelivered messages.
-	testkit.Eventually(t, func() bool {
-		clock.Advance(200 * time.Millisecond)
-		got = append(got, bodiesOf(t, other.call(protocol.PopMessage, popFields("T", "maxMsgNums=4"), "").Body)...)
-		return slices.Contains(got, "m8")
-	}, "the next messages come")
+		other.send(protocol.PopMessage, waiting, "")
+		testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the next pop waits")
+		testkit.Eventually(t, func() bool { clock.Advance(200 * time.Millisecond); return b.parked.Len() == 0 }, "it is woken")
+		got := bodiesOf(t, other.readResponse().Body)
+		require.NotEmpty(t, got)
+		// A redelivery is stored just before the in-flight count drops, so the pop may have got only redelivered messages.
+		testkit.Eventually(t, func() bool {
+			clock.Advance(200 * time.Millisecond)
+			got = append(got, bodiesOf(t, other.call(protocol.PopMessage, popFields("T", "maxMsgNums=4"), "").Body)...)
+			return slices.Contains(got, "m8")
+		}, "the next messages come")
+	})
 }
 
 // Messages of a deleted topic or group no longer count as in flight.
@@ -108,20 +108,22 @@ func TestALimitedGroupGetsAllMessages(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= 4; seed += int64(testkit.Sparse(3)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			m := newPopModel(t, seed, func(cfg *Config) {
-				cfg.EnablePopMessageThreshold, cfg.PopInflightMessageThreshold, cfg.UseSeparateRetryQueue = true, 5, seed%2 == 0
-			})
-			for range 200 {
-				m.step()
-			}
-			m.drain()
-			for _, g := range m.groups {
-				for _, topic := range []string{"T", "U", message.PopRetryTopic("T", g.name), message.PopRetryTopic("U", g.name)} {
-					for id := range int32(4) {
-						require.Zero(t, int(m.b.pops.Outstanding(pop.Queue{Topic: topic, Group: g.name, QueueID: id}).Inflight), "%s %s %d", g.name, topic, id)
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, seed, func(cfg *Config) {
+					cfg.EnablePopMessageThreshold, cfg.PopInflightMessageThreshold, cfg.UseSeparateRetryQueue = true, 5, seed%2 == 0
+				})
+				for range 200 {
+					m.step()
+				}
+				m.drain()
+				for _, g := range m.groups {
+					for _, topic := range []string{"T", "U", message.PopRetryTopic("T", g.name), message.PopRetryTopic("U", g.name)} {
+						for id := range int32(4) {
+							require.Zero(t, int(m.b.pops.Outstanding(pop.Queue{Topic: topic, Group: g.name, QueueID: id}).Inflight), "%s %s %d", g.name, topic, id)
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }

@@ -40,12 +40,12 @@ const (
 
 // popClock records when the next revive round starts.
 type popClock struct {
-	*clockwork.FakeClock
+	*steppedClock
 	next atomic.Int64 // Unix milliseconds; in the past while a round is running
 }
 
 func (c *popClock) NewTimer(d time.Duration) clockwork.Timer {
-	timer := c.FakeClock.NewTimer(d)
+	timer := c.steppedClock.NewTimer(d)
 	if d == reviveEveryMs*time.Millisecond {
 		c.next.Store(c.Now().Add(d).UnixMilli())
 	}
@@ -91,7 +91,7 @@ func (p *popMessage) record(now time.Time, format string, more ...any) {
 func newPopModel(t *testing.T, seed int64, change func(*Config)) *popModel {
 	m := &popModel{
 		t: t, rng: rand.New(rand.NewSource(seed)), disk: vfs.NewMem(), change: change,
-		clock:   &popClock{FakeClock: clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))},
+		clock:   &popClock{steppedClock: newSteppedClock(time.UnixMilli(1_700_000_000_000))},
 		groups:  []*popGroup{{name: "G"}, {name: "H", tag: "a"}},
 		ordered: []*orderedGroup{newOrderedGroup("O", ""), newOrderedGroup("P", "a")},
 	}
@@ -434,11 +434,13 @@ func TestPopDeliveryModel(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= *popSeeds; seed += int64(testkit.Sparse(3)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			m := newPopModel(t, seed, nil)
-			for range 200 {
-				m.step()
-			}
-			m.drain()
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, seed, nil)
+				for range 200 {
+					m.step()
+				}
+				m.drain()
+			})
 		})
 	}
 }
@@ -448,49 +450,53 @@ func TestPopsSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= max(1, *popSeeds/4); seed += int64(testkit.Sparse(3)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			m := newPopModel(t, seed, func(c *Config) { c.FlushDiskType = store.SyncFlush })
-			for range 5 {
-				for range 40 {
-					m.step()
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, seed, func(c *Config) { c.FlushDiskType = store.SyncFlush })
+				for range 5 {
+					for range 40 {
+						m.step()
+					}
+					m.restart()
 				}
-				m.restart()
-			}
-			m.drain()
+				m.drain()
+			})
 		})
 	}
 }
 
 // A client may change the invisible time in the same millisecond as the pop.
 func TestChangeInvisibleTimeRightAfterPop(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, nil)
-	g := m.groups[0]
-	m.send("T")
-	m.pop(g, "T", -1, 32, time.Second)
-	for range 3 {
-		m.hide(g, g.messages["m0"], 2*time.Second, false)
-	}
-	m.ack(g, g.messages["m0"])
-	m.drain()
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		g := m.groups[0]
+		m.send("T")
+		m.pop(g, "T", -1, 32, time.Second)
+		for range 3 {
+			m.hide(g, g.messages["m0"], 2*time.Second, false)
+		}
+		m.ack(g, g.messages["m0"])
+		m.drain()
+	})
 }
 
 // After the commit log is lost but the offsets are not, the revive service starts again at the first record.
 func TestRevivalInANewStore(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, nil)
-	for id := range m.b.cfg.Load().ReviveQueueNum {
-		m.b.offsets.Commit(message.ReviveGroup, m.b.pops.ReviveTopic, id, 7)
-	}
-	m.restart()
-	require.NoError(t, m.b.stop())
-	for _, dir := range []string{"commitlog", "consumequeue", "index", "checkpoint", "abort"} {
-		require.NoError(t, vfs.RemoveAll(m.disk, "/store/"+dir))
-	}
-	m.start()
-	for range 20 {
-		m.send("T")
-		m.pop(m.groups[0], "T", -1, 32, 2*time.Second)
-	}
-	m.pass(30 * time.Second)
-	m.drain()
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		for id := range m.b.cfg.Load().ReviveQueueNum {
+			m.b.offsets.Commit(message.ReviveGroup, m.b.pops.ReviveTopic, id, 7)
+		}
+		m.restart()
+		require.NoError(t, m.b.stop())
+		for _, dir := range []string{"commitlog", "consumequeue", "index", "checkpoint", "abort"} {
+			require.NoError(t, vfs.RemoveAll(m.disk, "/store/"+dir))
+		}
+		m.start()
+		for range 20 {
+			m.send("T")
+			m.pop(m.groups[0], "T", -1, 32, 2*time.Second)
+		}
+		m.pass(30 * time.Second)
+		m.drain()
+	})
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testkit"
@@ -21,9 +20,9 @@ import (
 )
 
 // priorityBroker starts a Broker with the priority topic Urgent.
-func priorityBroker(t *testing.T, change func(*Config)) (*liveBroker, *testConn, *clockwork.FakeClock) {
+func priorityBroker(t *testing.T, change func(*Config)) (*liveBroker, *testConn, *steppedClock) {
 	t.Helper()
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
+	clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
 	b := newBroker(t, vfs.NewMem(), clock, change)
 	w := dial(t, b, "10911")
 	require.Zero(t, w.call(protocol.UpdateAndCreateTopic, newTopicFields("Urgent", "attributes=+message.type=PRIORITY"), "").Code)
@@ -86,19 +85,20 @@ func TestAGroupMayIgnorePriorities(t *testing.T) {
 
 // Redelivered messages come before or after all new ones, depending on popFromRetryProbabilityForPriority.
 func TestPriorityOfRedeliveredMessages(t *testing.T) {
-	t.Parallel()
-	for probability, want := range map[int32]string{0: "3 2 1 0 again", 100: "again 3 2 1 0"} {
-		b, w, clock := priorityBroker(t, func(cfg *Config) {
-			cfg.PopFromRetryProbability, cfg.PopFromRetryProbabilityForPriority = 100-probability, probability
-		})
-		require.Zero(t, w.call(protocol.SendMessage, sendFields("Urgent", ""), "again").Code)
-		require.Equal(t, "again", w.popEach())
-		testkit.Eventually(t, func() bool {
-			clock.Advance(200 * time.Millisecond)
-			_, end, _ := b.store.QueueRange(message.PopRetryTopic("Urgent", "G"), 0)
-			return end == 1
-		}, "its time is over")
-		w.sendEachPriority()
-		require.Equal(t, want, w.popEach(), "popFromRetryProbabilityForPriority=%d", probability)
-	}
+	withVirtualTime(t, func(t *testing.T) {
+		for probability, want := range map[int32]string{0: "3 2 1 0 again", 100: "again 3 2 1 0"} {
+			b, w, clock := priorityBroker(t, func(cfg *Config) {
+				cfg.PopFromRetryProbability, cfg.PopFromRetryProbabilityForPriority = 100-probability, probability
+			})
+			require.Zero(t, w.call(protocol.SendMessage, sendFields("Urgent", ""), "again").Code)
+			require.Equal(t, "again", w.popEach())
+			testkit.Eventually(t, func() bool {
+				clock.Advance(200 * time.Millisecond)
+				_, end, _ := b.store.QueueRange(message.PopRetryTopic("Urgent", "G"), 0)
+				return end == 1
+			}, "its time is over")
+			w.sendEachPriority()
+			require.Equal(t, want, w.popEach(), "popFromRetryProbabilityForPriority=%d", probability)
+		}
+	})
 }

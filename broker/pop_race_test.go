@@ -27,27 +27,29 @@ func TestAMessageNewerThanItsPop(t *testing.T) {
 		"recreated topic":  {func(m *popModel) { m.recreateTopic("T") }, func(*popModel) {}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newPopModel(t, 1, nil)
-			g := m.groups[0]
-			m.ordered = nil
-			require.Zero(t, m.pop(g, "T", -1, 32, time.Second))
-			c.before(m)
-			usual := m.b.pops.Random
-			m.b.pops.Random = func(n int32) int32 { // a pop calls it after taking its time and before reading
-				m.b.pops.Random = usual
-				m.clock.Advance(time.Millisecond)
-				m.mustCall(protocol.SendMessage, sendFields("T", ""), "m0")
-				return usual(n)
-			}
-			_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=3000"), ""))
-			require.Less(t, receipts[0].PopTimeMs, m.b.records("T")[0].StoreTimestampMs)
-			one := &popMessage{body: "m0", topic: "T", held: &receipts[0]}
-			g.messages["m0"] = one
-			c.after(m)
-			m.hide(g, one, 10*time.Second, false)
-			m.pass(9 * time.Second)
-			m.ack(g, one)
-			m.drain()
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, 1, nil)
+				g := m.groups[0]
+				m.ordered = nil
+				require.Zero(t, m.pop(g, "T", -1, 32, time.Second))
+				c.before(m)
+				usual := m.b.pops.Random
+				m.b.pops.Random = func(n int32) int32 { // a pop calls it after taking its time and before reading
+					m.b.pops.Random = usual
+					m.clock.Advance(time.Millisecond)
+					m.mustCall(protocol.SendMessage, sendFields("T", ""), "m0")
+					return usual(n)
+				}
+				_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=3000"), ""))
+				require.Less(t, receipts[0].PopTimeMs, m.b.records("T")[0].StoreTimestampMs)
+				one := &popMessage{body: "m0", topic: "T", held: &receipts[0]}
+				g.messages["m0"] = one
+				c.after(m)
+				m.hide(g, one, 10*time.Second, false)
+				m.pass(9 * time.Second)
+				m.ack(g, one)
+				m.drain()
+			})
 		})
 	}
 }

@@ -23,34 +23,38 @@ func newUnsavedPop(t *testing.T) *popModel {
 }
 
 func TestCrashesRepeatNeitherPopsNorRedeliveries(t *testing.T) {
-	m := newUnsavedPop(t)
-	for retries := 1; retries <= 3; retries++ {
-		m.kill()
-		require.Empty(t, m.call(protocol.PopMessage, popFields("T", ""), "").Body, "the message is invisible")
-		for range 16 {
-			m.pass(time.Second)
+	withVirtualTime(t, func(t *testing.T) {
+		m := newUnsavedPop(t)
+		for retries := 1; retries <= 3; retries++ {
+			m.kill()
+			require.Empty(t, m.call(protocol.PopMessage, popFields("T", ""), "").Body, "the message is invisible")
+			for range 16 {
+				m.pass(time.Second)
+			}
+			require.Len(t, m.b.records(message.PopRetryTopic("T", "G")), retries)
+			m.mustCall(protocol.PopMessage, popFields("T", ""), "")
 		}
-		require.Len(t, m.b.records(message.PopRetryTopic("T", "G")), retries)
-		m.mustCall(protocol.PopMessage, popFields("T", ""), "")
-	}
+	})
 }
 
 func TestTheReceiptOfALostMessageDoesNotRepeatItsSuccessor(t *testing.T) {
-	m := newPopModel(t, 1, nil)
-	g := m.groups[0]
-	m.ordered = nil
-	beforeSend := m.disk.Clone()
-	m.mustCall(protocol.SendMessage, sendFields("T", ""), "lost")
-	_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", ""), ""))
-	m.disk = beforeSend
-	m.restart()
-	m.pass(time.Second)
-	m.mustCall(protocol.SendMessage, sendFields("T", ""), "m0")
-	m.handled(g, &popMessage{body: "lost", topic: "T", held: &receipts[0]}, protocol.ChangeMessageInvisibleTime, "invisibleTime=3000")
-	for range 16 {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		g := m.groups[0]
+		m.ordered = nil
+		beforeSend := m.disk.Clone()
+		m.mustCall(protocol.SendMessage, sendFields("T", ""), "lost")
+		_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", ""), ""))
+		m.disk = beforeSend
+		m.restart()
 		m.pass(time.Second)
-	}
-	require.Empty(t, m.b.records(message.PopRetryTopic("T", "G")))
+		m.mustCall(protocol.SendMessage, sendFields("T", ""), "m0")
+		m.handled(g, &popMessage{body: "lost", topic: "T", held: &receipts[0]}, protocol.ChangeMessageInvisibleTime, "invisibleTime=3000")
+		for range 16 {
+			m.pass(time.Second)
+		}
+		require.Empty(t, m.b.records(message.PopRetryTopic("T", "G")))
+	})
 }
 
 func TestRecoveredPopsSkipNothing(t *testing.T) {

@@ -35,14 +35,16 @@ func TestParkedPopsGetRedeliveredMessages(t *testing.T) {
 	for _, v2 := range []bool{false, true} {
 		for _, extra := range []string{"queueId=-1", "queueId=2", "expType=TAG exp=a", "expType=SQL92 exp=k=1"} {
 			t.Run(fmt.Sprintf("enableRetryTopicV2=%t %s", v2, extra), func(t *testing.T) {
-				m := newPopModel(t, 1, func(c *Config) { c.EnableRetryTopicV2 = v2 })
-				m.mustCall(protocol.SendMessage, sendFields("T", "queueId=2 properties="+props("TAGS=a k=1")), "x")
-				require.Equal(t, []string{"x"}, bodiesOf(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000 "+extra), "").Body))
-				resp := m.parkedPop(popFields("T", "pollTime=30000 "+extra))
-				for began := m.clock.Now(); m.b.parked.Len() > 0; m.pass(500 * time.Millisecond) {
-					require.Less(t, m.clock.Since(began), 2*time.Second+popLate)
-				}
-				require.Equal(t, []string{"x"}, bodiesOf(t, (<-resp).Body))
+				withVirtualTime(t, func(t *testing.T) {
+					m := newPopModel(t, 1, func(c *Config) { c.EnableRetryTopicV2 = v2 })
+					m.mustCall(protocol.SendMessage, sendFields("T", "queueId=2 properties="+props("TAGS=a k=1")), "x")
+					require.Equal(t, []string{"x"}, bodiesOf(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000 "+extra), "").Body))
+					resp := m.parkedPop(popFields("T", "pollTime=30000 "+extra))
+					for began := m.clock.Now(); m.b.parked.Len() > 0; m.pass(500 * time.Millisecond) {
+						require.Less(t, m.clock.Since(began), 2*time.Second+popLate)
+					}
+					require.Equal(t, []string{"x"}, bodiesOf(t, (<-resp).Body))
+				})
 			})
 		}
 	}
@@ -50,45 +52,47 @@ func TestParkedPopsGetRedeliveredMessages(t *testing.T) {
 
 // A changed invisible time may expire at the same moment as the old one.
 func TestChangeInvisibleTimeToTheSameDeadline(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, nil)
-	g := m.groups[0]
-	m.send("T")
-	m.pop(g, "T", -1, 32, 10*time.Second)
-	for left := 9 * time.Second; left > 7*time.Second; left -= time.Second {
-		m.pass(time.Second)
-		m.hide(g, g.messages["m0"], left, false)
-	}
-	m.pass(8 * time.Second)
-	m.pass(popLate)
-	require.Equal(t, 1, m.pop(g, "T", -1, 32, 10*time.Second))
-	m.drain()
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		g := m.groups[0]
+		m.send("T")
+		m.pop(g, "T", -1, 32, 10*time.Second)
+		for left := 9 * time.Second; left > 7*time.Second; left -= time.Second {
+			m.pass(time.Second)
+			m.hide(g, g.messages["m0"], left, false)
+		}
+		m.pass(8 * time.Second)
+		m.pass(popLate)
+		require.Equal(t, 1, m.pop(g, "T", -1, 32, 10*time.Second))
+		m.drain()
+	})
 }
 
 // Clients may repeat acks. The revive offset advances past them, although there are more acks than checkpoints.
 func TestReviveOffsetPassesRepeatedAcks(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, nil)
-	g := m.groups[0]
-	m.send("T")
-	m.pop(g, "T", -1, 32, time.Second)
-	one := g.messages["m0"]
-	receipt := one.held
-	for range 3 {
-		one.held = receipt
-		m.ack(g, one)
-	}
-	m.pass(10 * time.Second)
-	m.pass(10 * time.Second)
-	records := int64(0)
-	for id := range m.b.cfg.Load().ReviveQueueNum {
-		if _, end, _ := m.b.store.QueueRange(m.b.pops.ReviveTopic, id); end > 0 {
-			last, _ := m.b.offsets.Query(message.ReviveGroup, m.b.pops.ReviveTopic, id)
-			require.Equal(t, end-1, last)
-			records += end
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		g := m.groups[0]
+		m.send("T")
+		m.pop(g, "T", -1, 32, time.Second)
+		one := g.messages["m0"]
+		receipt := one.held
+		for range 3 {
+			one.held = receipt
+			m.ack(g, one)
 		}
-	}
-	require.EqualValues(t, 4, records)
+		m.pass(10 * time.Second)
+		m.pass(10 * time.Second)
+		records := int64(0)
+		for id := range m.b.cfg.Load().ReviveQueueNum {
+			if _, end, _ := m.b.store.QueueRange(m.b.pops.ReviveTopic, id); end > 0 {
+				last, _ := m.b.offsets.Query(message.ReviveGroup, m.b.pops.ReviveTopic, id)
+				require.Equal(t, end-1, last)
+				records += end
+			}
+		}
+		require.EqualValues(t, 4, records)
+	})
 }
 
 // After an offset reset, a parked pop, ordered or not, immediately gets the messages from the new offset.
@@ -115,18 +119,20 @@ func TestChangeInvisibleTimeCreatesNoDuplicates(t *testing.T) {
 	t.Parallel()
 	for name, after := range map[string]time.Duration{"repeated": 0, "too late": 2*time.Second + popLate} {
 		t.Run(name, func(t *testing.T) {
-			m := newPopModel(t, 1, nil)
-			m.mustCall(protocol.SendMessage, sendFields("T", ""), "x")
-			_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000"), ""))
-			m.pass(after)
-			w, r := dial(t, m.b, "10911"), receipts[0]
-			for range 6 { // continues after the original invisible time has expired
-				require.Zero(t, w.ack(protocol.ChangeMessageInvisibleTime, ackFields("T", r)+" invisibleTime=3000", r).Code)
-				m.pass(time.Second)
-			}
-			m.pass(3 * time.Second)
-			m.pass(popLate)
-			require.Equal(t, []string{"x"}, bodiesOf(t, m.mustCall(protocol.PopMessage, popFields("T", ""), "").Body))
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, 1, nil)
+				m.mustCall(protocol.SendMessage, sendFields("T", ""), "x")
+				_, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000"), ""))
+				m.pass(after)
+				w, r := dial(t, m.b, "10911"), receipts[0]
+				for range 6 { // continues after the original invisible time has expired
+					require.Zero(t, w.ack(protocol.ChangeMessageInvisibleTime, ackFields("T", r)+" invisibleTime=3000", r).Code)
+					m.pass(time.Second)
+				}
+				m.pass(3 * time.Second)
+				m.pass(popLate)
+				require.Equal(t, []string{"x"}, bodiesOf(t, m.mustCall(protocol.PopMessage, popFields("T", ""), "").Body))
+			})
 		})
 	}
 }

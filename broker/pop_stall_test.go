@@ -47,6 +47,7 @@ func (m *popModel) redeliveries(topic string) int64 {
 func TestStalledChangeOfInvisibleTimeDoesNotDuplicateTheMessage(t *testing.T) {
 	t.Parallel()
 	m := newPopModel(t, 1, nil)
+	m.clock.noWait = true // the stalled request holds a mutex that the revive service waits for
 	one := m.popOne("T", 10*time.Second)
 	m.awaitIdle()
 	m.beforeNextRecord(func() {
@@ -68,6 +69,7 @@ func TestStalledChangeOfInvisibleTimeDoesNotDuplicateTheMessage(t *testing.T) {
 func TestRetryReplacesAStalledChangeOfInvisibleTime(t *testing.T) {
 	t.Parallel()
 	m := newPopModel(t, 1, nil)
+	m.clock.noWait = true // the stalled request holds a mutex that the revive service waits for
 	receipt := *m.popOne("T", 10*time.Second).held
 	change := func() {
 		req := remotingtest.Request(protocol.ChangeMessageInvisibleTime, ackFields("T", receipt)+" invisibleTime=20000", "")
@@ -91,29 +93,31 @@ func TestRetryReplacesAStalledChangeOfInvisibleTime(t *testing.T) {
 
 // An ack that is already due bypasses the timer, and so reaches the revive queue before its checkpoint.
 func TestAckInTheGracePeriodTakesEffectWhileTheTimerLags(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, nil)
-	one := m.popOne("T", 10*time.Second)
-	m.awaitIdle()
-	m.mustCall(protocol.UpdateBrokerConfig, "", "timerStopDequeue=true")
-	nextRound := func(d time.Duration) {
-		m.clock.Advance(d)
-		testkit.Eventually(t, func() bool { return m.clock.next.Load() > m.clock.Now().UnixMilli() }, "a revive round finishes")
-	}
-	nextRound(11 * time.Second)
-	m.ack(m.groups[0], one)
-	nextRound(time.Second)
-	nextRound(time.Second)
-	m.mustCall(protocol.UpdateBrokerConfig, "", "timerStopDequeue=false")
-	m.pass(time.Minute)
-	m.pass(time.Minute)
-	require.Zero(t, m.redeliveries("T"))
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, nil)
+		one := m.popOne("T", 10*time.Second)
+		m.awaitIdle()
+		m.mustCall(protocol.UpdateBrokerConfig, "", "timerStopDequeue=true")
+		nextRound := func(d time.Duration) {
+			m.clock.Advance(d)
+			testkit.Eventually(t, func() bool { return m.clock.next.Load() > m.clock.Now().UnixMilli() }, "a revive round finishes")
+		}
+		nextRound(11 * time.Second)
+		m.ack(m.groups[0], one)
+		nextRound(time.Second)
+		nextRound(time.Second)
+		m.mustCall(protocol.UpdateBrokerConfig, "", "timerStopDequeue=false")
+		m.pass(time.Minute)
+		m.pass(time.Minute)
+		require.Zero(t, m.redeliveries("T"))
+	})
 }
 
 // rmqtest waits with a stopped clock until nothing is due.
 func TestLateCheckpointIsNotDueWhileItWaitsForAnEarlierOne(t *testing.T) {
 	t.Parallel()
 	m := newPopModel(t, 1, func(c *Config) { c.ReviveQueueNum = 1 })
+	m.clock.noWait = true // the stalled request holds a mutex that the revive service waits for
 	m.popOne("U", 10*time.Second)
 	late := m.popOne("T", time.Minute)
 	m.awaitIdle()

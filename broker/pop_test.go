@@ -74,76 +74,77 @@ func (w *testConn) ack(code int32, fields string, r protocol.PopReceipt) *protoc
 
 // Acknowledged messages are never redelivered; the others are, after their invisible time.
 func TestPopAndAck(t *testing.T) {
-	t.Parallel()
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, vfs.NewMem(), clock, nil)
-	w := dial(t, b, "10911")
-	for i := range 5 {
-		require.Zero(t, w.call(protocol.SendMessage, sendFields("T", "queueId=0"), fmt.Sprint("m", i)).Code)
-	}
-	resp := w.call(protocol.PopMessage, popFields("T", ""), "")
-	require.Equal(t, []any{protocol.Success, "FOUND"}, []any{resp.Code, resp.Remark})
-	bodies, receipts := popped(t, resp)
-	require.Equal(t, []string{"m0", "m1", "m2", "m3", "m4"}, bodies)
-	require.Equal(t, protocol.PollingTimeout, w.call(protocol.PopMessage, popFields("T", ""), "").Code)
-
-	for _, i := range []int{0, 2, 4} {
-		require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
-	}
-	var again []string
-	var began = clock.Now()
-	for len(again) < 2 {
-		clock.Advance(200 * time.Millisecond)
-		time.Sleep(time.Millisecond)
-		if resp = w.call(protocol.PopMessage, popFields("T", ""), ""); resp.Code == protocol.Success {
-			more, _ := popped(t, resp)
-			again = append(again, more...)
+	withVirtualTime(t, func(t *testing.T) {
+		clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, vfs.NewMem(), clock, nil)
+		w := dial(t, b, "10911")
+		for i := range 5 {
+			require.Zero(t, w.call(protocol.SendMessage, sendFields("T", "queueId=0"), fmt.Sprint("m", i)).Code)
 		}
-		require.Less(t, clock.Since(began), time.Hour)
-	}
-	require.Equal(t, []string{"m1", "m3"}, again)
-	require.Greater(t, clock.Since(began), 10*time.Second)
-	t.Log(clock.Since(began))
+		resp := w.call(protocol.PopMessage, popFields("T", ""), "")
+		require.Equal(t, []any{protocol.Success, "FOUND"}, []any{resp.Code, resp.Remark})
+		bodies, receipts := popped(t, resp)
+		require.Equal(t, []string{"m0", "m1", "m2", "m3", "m4"}, bodies)
+		require.Equal(t, protocol.PollingTimeout, w.call(protocol.PopMessage, popFields("T", ""), "").Code)
+
+		for _, i := range []int{0, 2, 4} {
+			require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
+		}
+		var again []string
+		var began = clock.Now()
+		for len(again) < 2 {
+			clock.Advance(200 * time.Millisecond)
+			if resp = w.call(protocol.PopMessage, popFields("T", ""), ""); resp.Code == protocol.Success {
+				more, _ := popped(t, resp)
+				again = append(again, more...)
+			}
+			require.Less(t, clock.Since(began), time.Hour)
+		}
+		require.Equal(t, []string{"m1", "m3"}, again)
+		require.Greater(t, clock.Since(began), 10*time.Second)
+		t.Log(clock.Since(began))
+	})
 }
 
 // An ordered group gets the next messages of a queue only after acknowledging the previous ones; a failed message comes
 // first.
 func TestOrderedPops(t *testing.T) {
-	t.Parallel()
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, vfs.NewMem(), clock, nil)
-	w := dial(t, b, "10911")
-	for i := range 5 {
-		require.Zero(t, w.call(protocol.SendMessage, sendFields("T", ""), fmt.Sprint("m", i)).Code)
-	}
-	pop := func(more string) (resp *protocol.Command, bodies []string, receipts []protocol.PopReceipt) {
-		resp = w.call(protocol.PopMessage, popFields("T", "order=true "+more), "")
-		if resp.Code == protocol.Success {
-			bodies, receipts = popped(t, resp)
+	withVirtualTime(t, func(t *testing.T) {
+		clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, vfs.NewMem(), clock, nil)
+		w := dial(t, b, "10911")
+		for i := range 5 {
+			require.Zero(t, w.call(protocol.SendMessage, sendFields("T", ""), fmt.Sprint("m", i)).Code)
 		}
-		return resp, bodies, receipts
-	}
-	_, bodies, _ := pop("maxMsgNums=3 attemptId=a")
-	require.Equal(t, []string{"m0", "m1", "m2"}, bodies)
-	blocked, _, _ := pop("attemptId=b")
-	require.Equal(t, protocol.PollingTimeout, blocked.Code)
-	again, bodies, receipts := pop("maxMsgNums=3 attemptId=a")
-	require.Equal(t, []string{"m0", "m1", "m2"}, bodies, "the response may have been lost")
-	counts, _ := again.Field("orderCountInfo")
-	require.Equal(t, "0 0 0", counts)
-	for _, i := range []int{0, 2} {
-		require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
-	}
-	clock.Advance(10 * time.Second)
-	again, bodies, receipts = pop("attemptId=c")
-	require.Equal(t, []string{"m1", "m2", "m3", "m4"}, bodies, "m2 was acknowledged behind an unacknowledged message")
-	counts, _ = again.Field("orderCountInfo")
-	require.Equal(t, "0 qo0%1 1;0 qo0%2 1;0 0 0", counts)
-	for i := range receipts {
-		require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
-	}
-	offset, _ := b.offsets.Query("G", "T", 0)
-	require.EqualValues(t, 5, offset)
+		pop := func(more string) (resp *protocol.Command, bodies []string, receipts []protocol.PopReceipt) {
+			resp = w.call(protocol.PopMessage, popFields("T", "order=true "+more), "")
+			if resp.Code == protocol.Success {
+				bodies, receipts = popped(t, resp)
+			}
+			return resp, bodies, receipts
+		}
+		_, bodies, _ := pop("maxMsgNums=3 attemptId=a")
+		require.Equal(t, []string{"m0", "m1", "m2"}, bodies)
+		blocked, _, _ := pop("attemptId=b")
+		require.Equal(t, protocol.PollingTimeout, blocked.Code)
+		again, bodies, receipts := pop("maxMsgNums=3 attemptId=a")
+		require.Equal(t, []string{"m0", "m1", "m2"}, bodies, "the response may have been lost")
+		counts, _ := again.Field("orderCountInfo")
+		require.Equal(t, "0 0 0", counts)
+		for _, i := range []int{0, 2} {
+			require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
+		}
+		clock.Advance(10 * time.Second)
+		again, bodies, receipts = pop("attemptId=c")
+		require.Equal(t, []string{"m1", "m2", "m3", "m4"}, bodies, "m2 was acknowledged behind an unacknowledged message")
+		counts, _ = again.Field("orderCountInfo")
+		require.Equal(t, "0 qo0%1 1;0 qo0%2 1;0 0 0", counts)
+		for i := range receipts {
+			require.Zero(t, w.ack(protocol.AckMessage, ackFields("T", receipts[i]), receipts[i]).Code)
+		}
+		offset, _ := b.offsets.Query("G", "T", 0)
+		require.EqualValues(t, 5, offset)
+	})
 }
 
 // A message in any queue wakes one parked pop, even if it arrived while all pops were busy.
@@ -253,46 +254,48 @@ func TestPopsSkipNonMatchingMessages(t *testing.T) {
 
 // Like a pop, a notification reports nothing while an ordered queue is blocked. Both are woken when it is unblocked.
 func TestNotificationsRespectOrderedQueues(t *testing.T) {
-	t.Parallel()
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, vfs.NewMem(), clock, nil)
-	w := dial(t, b, "10911")
-	require.Zero(t, w.call(protocol.SendMessage, sendFields("T", ""), "m").Code)
-	awaitFree := func() *protocol.Command {
-		testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the request waits")
-		testkit.Eventually(t, func() bool { clock.Advance(time.Second); return b.parked.Len() == 0 }, "it is woken")
-		return w.readResponse()
-	}
-	pop := popFields("T", "order=true queueId=0 pollTime=300000")
-	require.Equal(t, []string{"m"}, bodiesOf(t, w.call(protocol.PopMessage, pop, "").Body))
-	notification := "consumerGroup=G topic=T queueId=-1 bornTime=0 order=true pollTime="
-	requireFields(t, w.call(protocol.Notification, notification+"0", ""), "hasMsg=false pollingFull=false")
-	w.send(protocol.Notification, notification+"300000", "")
-	requireFields(t, awaitFree(), "hasMsg=true pollingFull=false")
-	require.Equal(t, []string{"m"}, bodiesOf(t, w.call(protocol.PopMessage, pop, "").Body))
-	w.send(protocol.PopMessage, pop, "")
-	require.Equal(t, []string{"m"}, bodiesOf(t, awaitFree().Body), "a pop of one queue")
+	withVirtualTime(t, func(t *testing.T) {
+		clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, vfs.NewMem(), clock, nil)
+		w := dial(t, b, "10911")
+		require.Zero(t, w.call(protocol.SendMessage, sendFields("T", ""), "m").Code)
+		awaitFree := func() *protocol.Command {
+			testkit.Eventually(t, func() bool { return b.parked.Len() == 1 }, "the request waits")
+			testkit.Eventually(t, func() bool { clock.Advance(time.Second); return b.parked.Len() == 0 }, "it is woken")
+			return w.readResponse()
+		}
+		pop := popFields("T", "order=true queueId=0 pollTime=300000")
+		require.Equal(t, []string{"m"}, bodiesOf(t, w.call(protocol.PopMessage, pop, "").Body))
+		notification := "consumerGroup=G topic=T queueId=-1 bornTime=0 order=true pollTime="
+		requireFields(t, w.call(protocol.Notification, notification+"0", ""), "hasMsg=false pollingFull=false")
+		w.send(protocol.Notification, notification+"300000", "")
+		requireFields(t, awaitFree(), "hasMsg=true pollingFull=false")
+		require.Equal(t, []string{"m"}, bodiesOf(t, w.call(protocol.PopMessage, pop, "").Body))
+		w.send(protocol.PopMessage, pop, "")
+		require.Equal(t, []string{"m"}, bodiesOf(t, awaitFree().Body), "a pop of one queue")
+	})
 }
 
 // The invisible time is clamped to the timer's maximum delay, after which unacknowledged messages are redelivered.
 func TestInvisibleTimeIsClamped(t *testing.T) {
-	t.Parallel()
-	m := newPopModel(t, 1, func(c *Config) { c.TimerMaxDelaySec = 60 })
-	for _, body := range []string{"acknowledged", "left"} {
-		m.mustCall(protocol.SendMessage, sendFields("T", ""), body)
-	}
-	bodies, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=9223372036854775807"), ""))
-	require.Equal(t, []string{"acknowledged", "left"}, bodies)
-	m.pass(50 * time.Second)
-	ack := remotingtest.Request(protocol.AckMessage, ackFields("T", receipts[0]), "")
-	ack.SetField("extraInfo", receipts[0].String())
-	require.Zero(t, m.handle(ack).Code)
-	require.Equal(t, protocol.PollingTimeout, m.call(protocol.PopMessage, popFields("T", ""), "").Code)
-	for end := m.clock.Now().Add(10*time.Second + popLate); m.clock.Now().Before(end); {
-		m.pass(time.Second)
-	}
-	bodies, _ = popped(t, m.mustCall(protocol.PopMessage, popFields("T", ""), ""))
-	require.Equal(t, []string{"left"}, bodies)
+	withVirtualTime(t, func(t *testing.T) {
+		m := newPopModel(t, 1, func(c *Config) { c.TimerMaxDelaySec = 60 })
+		for _, body := range []string{"acknowledged", "left"} {
+			m.mustCall(protocol.SendMessage, sendFields("T", ""), body)
+		}
+		bodies, receipts := popped(t, m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=9223372036854775807"), ""))
+		require.Equal(t, []string{"acknowledged", "left"}, bodies)
+		m.pass(50 * time.Second)
+		ack := remotingtest.Request(protocol.AckMessage, ackFields("T", receipts[0]), "")
+		ack.SetField("extraInfo", receipts[0].String())
+		require.Zero(t, m.handle(ack).Code)
+		require.Equal(t, protocol.PollingTimeout, m.call(protocol.PopMessage, popFields("T", ""), "").Code)
+		for end := m.clock.Now().Add(10*time.Second + popLate); m.clock.Now().Before(end); {
+			m.pass(time.Second)
+		}
+		bodies, _ = popped(t, m.mustCall(protocol.PopMessage, popFields("T", ""), ""))
+		require.Equal(t, []string{"left"}, bodies)
+	})
 }
 
 func TestPopStartOffsetOfANewGroup(t *testing.T) {

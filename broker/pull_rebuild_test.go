@@ -64,22 +64,24 @@ func TestAPullWaitsForADamagedQueue(t *testing.T) {
 
 // Half, delayed and scheduled messages are still delivered after their consume queues were corrupted.
 func TestPendingMessagesSurviveDamagedQueues(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	f.send("half", "")
-	f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=3")), "delayed")
-	f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=15")), "timed")
-	require.NoError(t, f.b.stop())
-	require.NoError(t, vfs.RemoveAll(f.disk, "/store/timerlog")) // forces the timer to read its queue again
-	wipeQueues(t, f.disk, 1)
-	f.start()
-	f.round(31 * time.Second)
-	check, _ := f.nextCheckBack()
-	require.Equal(t, "half", check.body)
-	require.Equal(t, protocol.Success, f.end(check, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second)
-		f.beat()
-		return len(f.delivered()) == 3
-	}, "all three")
-	require.ElementsMatch(t, []string{"half", "delayed", "timed"}, slices.Compact(f.delivered()))
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		f.send("half", "")
+		f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=3")), "delayed")
+		f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=15")), "timed")
+		require.NoError(t, f.b.stop())
+		require.NoError(t, vfs.RemoveAll(f.disk, "/store/timerlog")) // forces the timer to read its queue again
+		wipeQueues(t, f.disk, 1)
+		f.start()
+		f.round(31 * time.Second)
+		check, _ := f.nextCheckBack()
+		require.Equal(t, "half", check.body)
+		require.Equal(t, protocol.Success, f.end(check, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second)
+			f.beat()
+			return len(f.delivered()) == 3
+		}, "all three")
+		require.ElementsMatch(t, []string{"half", "delayed", "timed"}, slices.Compact(f.delivered()))
+	})
 }

@@ -186,22 +186,24 @@ func TestALongPollIsWokenByItsMessage(t *testing.T) {
 }
 
 func TestALongPollEnds(t *testing.T) {
-	b := newBareBroker(t, nil)
-	stop := b.runParked()
-	b.mustSend("T", "", "m0")
-	done := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=3000"))
-	require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
-	b.clock.Advance(3 * time.Second)
-	requireFields(t, <-done, "suggestWhichBrokerId=0 nextBeginOffset=1 minOffset=0 maxOffset=1 topicSysFlag=0 groupSysFlag=0")
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, nil)
+		stop := b.runParked()
+		b.mustSend("T", "", "m0")
+		done := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=3000"))
+		require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
+		b.advance(3 * time.Second)
+		requireFields(t, <-done, "suggestWhichBrokerId=0 nextBeginOffset=1 minOffset=0 maxOffset=1 topicSysFlag=0 groupSysFlag=0")
 
-	for _, hold := range []int64{0, -1, math.MinInt64} {
-		resp := <-b.poll(pullFields("T", 1, fmt.Sprintf("sysFlag=6 suspendTimeoutMillis=%d", hold)))
-		require.Equal(t, protocol.PullNotFound, resp.Code)
-	}
-	forever := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=9223372036854775807"))
-	stop()
-	require.Equal(t, protocol.PullNotFound, (<-forever).Code, "shutdown completes the pull")
-	require.Equal(t, protocol.PullNotFound, b.call(protocol.PullMessage, pullFields("T", 1, "sysFlag=6"), "").Code)
+		for _, hold := range []int64{0, -1, math.MinInt64} {
+			resp := <-b.poll(pullFields("T", 1, fmt.Sprintf("sysFlag=6 suspendTimeoutMillis=%d", hold)))
+			require.Equal(t, protocol.PullNotFound, resp.Code)
+		}
+		forever := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=9223372036854775807"))
+		stop()
+		require.Equal(t, protocol.PullNotFound, (<-forever).Code, "shutdown completes the pull")
+		require.Equal(t, protocol.PullNotFound, b.call(protocol.PullMessage, pullFields("T", 1, "sysFlag=6"), "").Code)
+	})
 }
 
 func TestAPullOfAnotherOutcomeIsNotParked(t *testing.T) {
@@ -213,13 +215,15 @@ func TestAPullOfAnotherOutcomeIsNotParked(t *testing.T) {
 }
 
 func TestShortPolling(t *testing.T) {
-	b := newBareBroker(t, func(c *Config) { c.LongPollingEnable = false })
-	b.runParked()
-	b.mustSend("T", "", "m0")
-	done := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=15000"))
-	require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
-	b.clock.Advance(time.Second)
-	require.Equal(t, protocol.PullNotFound, (<-done).Code)
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, func(c *Config) { c.LongPollingEnable = false })
+		b.runParked()
+		b.mustSend("T", "", "m0")
+		done := b.poll(pullFields("T", 1, "sysFlag=6 suspendTimeoutMillis=15000"))
+		require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
+		b.advance(time.Second)
+		require.Equal(t, protocol.PullNotFound, (<-done).Code)
+	})
 }
 
 // Parked pulls do not count against the lane's capacity: a rejected client would retry immediately.

@@ -22,7 +22,7 @@ func (b *bareBroker) indexed() {
 	ended := make(chan error, 1)
 	go func() { ended <- b.store.Run(ctx) }()
 	testkit.Eventually(b.t, func() bool {
-		b.clock.Advance(100 * time.Millisecond)
+		b.advance(100 * time.Millisecond)
 		return b.store.DispatchBehind() == 0
 	}, "indexed")
 	cancel()
@@ -30,45 +30,48 @@ func (b *bareBroker) indexed() {
 }
 
 func TestQueryByKey(t *testing.T) {
-	b := newBareBroker(t, nil)
-	for i := range 70 {
-		b.mustSend("T", "properties="+props(fmt.Sprintf("KEYS=k UNIQ_KEY=U%d", i)), fmt.Sprint("m", i))
-	}
-	for i := range 3 {
-		b.mustSend("T", "properties="+props("TAGS=red"), fmt.Sprint("tagged", i))
-	}
-	b.indexed()
-	query := func(more string) *protocol.Command {
-		return b.call(protocol.QueryMessage, "topic=T key=k maxNum=10 beginTimestamp=0 endTimestamp=9223372036854775807 "+more, "")
-	}
-	resp := query("")
-	require.Equal(t, protocol.Success, resp.Code)
-	got := bodiesOf(t, resp.Body)
-	require.Len(t, got, 10)
-	require.Equal(t, []string{"m60", "m69"}, []string{got[0], got[9]}, "the newest, oldest first")
-	for more, want := range map[string]int{"maxNum=2147483647": 64, "maxNum=1": 1, "maxNum=0 _UNIQUE_KEY_QUERY=true": 32} {
-		require.Len(t, bodiesOf(t, query(more).Body), want, more)
-	}
-	require.Equal(t, []string{"m7"}, bodiesOf(t, query("key=U7 _UNIQUE_KEY_QUERY=true").Body))
-	require.Equal(t, []string{"tagged0", "tagged1", "tagged2"}, bodiesOf(t, query("key=red indexType=T").Body))
-	for _, more := range []string{"key=k indexType=T", "key=red", "key=red indexType=T _UNIQUE_KEY_QUERY=true", "key=other", "topic=other", "maxNum=0", "beginTimestamp=9223372036854775807"} {
-		resp := query(more)
-		require.Equal(t, []any{protocol.QueryNotFound, "can not find message, maybe time range not correct"}, []any{resp.Code, resp.Remark}, more)
-		requireFields(t, resp, "indexLastUpdateTimestamp=0 indexLastUpdatePhyoffset=0")
-	}
-	require.Equal(t, protocol.SystemError, query("maxNum=-2147483648").Code)
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, nil)
+		for i := range 70 {
+			b.mustSend("T", "properties="+props(fmt.Sprintf("KEYS=k UNIQ_KEY=U%d", i)), fmt.Sprint("m", i))
+		}
+		for i := range 3 {
+			b.mustSend("T", "properties="+props("TAGS=red"), fmt.Sprint("tagged", i))
+		}
+		b.indexed()
+		query := func(more string) *protocol.Command {
+			return b.call(protocol.QueryMessage, "topic=T key=k maxNum=10 beginTimestamp=0 endTimestamp=9223372036854775807 "+more, "")
+		}
+		resp := query("")
+		require.Equal(t, protocol.Success, resp.Code)
+		got := bodiesOf(t, resp.Body)
+		require.Len(t, got, 10)
+		require.Equal(t, []string{"m60", "m69"}, []string{got[0], got[9]}, "the newest, oldest first")
+		for more, want := range map[string]int{"maxNum=2147483647": 64, "maxNum=1": 1, "maxNum=0 _UNIQUE_KEY_QUERY=true": 32} {
+			require.Len(t, bodiesOf(t, query(more).Body), want, more)
+		}
+		require.Equal(t, []string{"m7"}, bodiesOf(t, query("key=U7 _UNIQUE_KEY_QUERY=true").Body))
+		require.Equal(t, []string{"tagged0", "tagged1", "tagged2"}, bodiesOf(t, query("key=red indexType=T").Body))
+		for _, more := range []string{"key=k indexType=T", "key=red", "key=red indexType=T _UNIQUE_KEY_QUERY=true", "key=other", "topic=other", "maxNum=0", "beginTimestamp=9223372036854775807"} {
+			resp := query(more)
+			require.Equal(t, []any{protocol.QueryNotFound, "can not find message, maybe time range not correct"}, []any{resp.Code, resp.Remark}, more)
+			requireFields(t, resp, "indexLastUpdateTimestamp=0 indexLastUpdatePhyoffset=0")
+		}
+		require.Equal(t, protocol.SystemError, query("maxNum=-2147483648").Code)
+	})
 }
 
 func TestQueryOfALongMessage(t *testing.T) {
-	t.Parallel()
-	b := newBareBroker(t, func(c *Config) { c.CommitLogFileSize, c.MaxMessageSize = 64<<20, 32<<20 })
-	for i := range 2 {
-		b.mustSend("T", "properties="+props("KEYS=k"), strings.Repeat(fmt.Sprint(i), 17<<20))
-	}
-	b.indexed()
-	resp := b.call(protocol.QueryMessage, "topic=T key=k maxNum=10 beginTimestamp=0 endTimestamp=9223372036854775807", "")
-	require.Equal(t, protocol.Success, resp.Code)
-	require.Len(t, bodiesOf(t, resp.Body), 1)
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, func(c *Config) { c.CommitLogFileSize, c.MaxMessageSize = 64<<20, 32<<20 })
+		for i := range 2 {
+			b.mustSend("T", "properties="+props("KEYS=k"), strings.Repeat(fmt.Sprint(i), 17<<20))
+		}
+		b.indexed()
+		resp := b.call(protocol.QueryMessage, "topic=T key=k maxNum=10 beginTimestamp=0 endTimestamp=9223372036854775807", "")
+		require.Equal(t, protocol.Success, resp.Code)
+		require.Len(t, bodiesOf(t, resp.Body), 1)
+	})
 }
 
 func TestViewByID(t *testing.T) {

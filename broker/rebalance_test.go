@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -38,15 +37,18 @@ func TestRebalanceModel(t *testing.T) {
 	t.Parallel()
 	for _, orderly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("orderly=%v", orderly), func(t *testing.T) {
-			clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-			b := newBroker(t, vfs.NewMem(), clock, nil)
-			runs := 0
-			rapid.Check(t, func(rt *rapid.T) {
-				runs++
-				g := newRebalanceModel(rt, b, clock, fmt.Sprintf("run%d", runs), orderly)
-				defer g.close()
-				rt.Repeat(g.actions())
-				g.finish()
+			withVirtualTime(t, func(t *testing.T) {
+				clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
+				b := newBroker(t, vfs.NewMem(), clock, nil)
+				runs := 0
+				// The struct keeps rapid from calling t.Deadline, which panics in a synctest bubble.
+				rapid.Check(struct{ testing.TB }{t}, func(rt *rapid.T) {
+					runs++
+					g := newRebalanceModel(rt, b, clock, fmt.Sprintf("run%d", runs), orderly)
+					defer g.close()
+					rt.Repeat(g.actions())
+					g.finish()
+				})
 			})
 		})
 	}
@@ -56,7 +58,7 @@ func TestRebalanceModel(t *testing.T) {
 type rebalanceModel struct {
 	rt           *rapid.T
 	b            *liveBroker
-	clock        *clockwork.FakeClock
+	clock        *steppedClock
 	topic, group string
 	queues       int32
 	orderly      bool
@@ -80,7 +82,7 @@ type heldLease struct {
 	since time.Time
 }
 
-func newRebalanceModel(rt *rapid.T, b *liveBroker, clock *clockwork.FakeClock, name string, orderly bool) *rebalanceModel {
+func newRebalanceModel(rt *rapid.T, b *liveBroker, clock *steppedClock, name string, orderly bool) *rebalanceModel {
 	g := &rebalanceModel{
 		rt: rt, b: b, clock: clock, topic: "T" + name, group: "G" + name, queues: balanceQueues, orderly: orderly,
 		sent: make([]int64, balanceQueues), committed: make([]int64, balanceQueues), committers: make([]int, balanceQueues), resets: make([]bool, balanceQueues),

@@ -4,7 +4,6 @@ package broker
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -21,7 +20,6 @@ func TestOffsetsOfMissingQueuesExpire(t *testing.T) {
 		pass := func(minutes int) {
 			for range minutes {
 				f.clock.Advance(time.Minute)
-				synctest.Wait()
 			}
 		}
 		f.sent("m", "INNER_MULTI_DISPATCH=%LMQ%exists")

@@ -115,62 +115,66 @@ func TestConsumersReadMessagesThatReuseLostOffsets(t *testing.T) {
 	} {
 		for _, sent := range []int{2, 5} {
 			t.Run(fmt.Sprint(name, sent), func(t *testing.T) {
-				p := newPair(t, nil)
-				send := func(n int) {
-					for range n {
-						p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")
+				withVirtualTime(t, func(t *testing.T) {
+					p := newPair(t, nil)
+					send := func(n int) {
+						for range n {
+							p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")
+						}
 					}
-				}
-				commit := func(offset int) { // as clients do every five seconds
-					p.mustCall(protocol.UpdateConsumerOffset, fmt.Sprint("consumerGroup=G topic=T queueId=0 commitOffset=", offset), "")
-				}
-				send(2)
-				p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
-				commit(1)
-				p.awaitCaughtUp()
-				p.awaitMetadataSync()
-				require.NoError(t, p.master.offsets.Save())
-				older := p.masterDisk.Clone()
-				p.gate.close()
-				send(3)
+					commit := func(offset int) { // as clients do every five seconds
+						p.mustCall(protocol.UpdateConsumerOffset, fmt.Sprint("consumerGroup=G topic=T queueId=0 commitOffset=", offset), "")
+					}
+					send(2)
+					p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+					commit(1)
+					p.awaitCaughtUp()
+					p.awaitMetadataSync()
+					require.NoError(t, p.master.offsets.Save())
+					older := p.masterDisk.Clone()
+					p.gate.close()
+					send(3)
 
-				begin(p, older)
-				send(sent)
-				commit(5)
-				resp := p.call(p.master, protocol.PullMessage, pullFields("T", 5, ""), "")
-				next, _ := resp.Field("nextBeginOffset")
-				require.Equal(t, []any{protocol.PullOffsetMoved, "1"}, []any{resp.Code, next}, "the consumer returns to its committed offset")
-				p.mustCall(protocol.PullMessage, pullFields("T", 1, ""), "")
-				commit(4)
-				offset, _ := p.master.offsets.Query("G", "T", 0)
-				require.EqualValues(t, 4, offset, "commits are accepted again after the reset")
+					begin(p, older)
+					send(sent)
+					commit(5)
+					resp := p.call(p.master, protocol.PullMessage, pullFields("T", 5, ""), "")
+					next, _ := resp.Field("nextBeginOffset")
+					require.Equal(t, []any{protocol.PullOffsetMoved, "1"}, []any{resp.Code, next}, "the consumer returns to its committed offset")
+					p.mustCall(protocol.PullMessage, pullFields("T", 1, ""), "")
+					commit(4)
+					offset, _ := p.master.offsets.Query("G", "T", 0)
+					require.EqualValues(t, 4, offset, "commits are accepted again after the reset")
+				})
 			})
 		}
 	}
 }
 
 func TestPendingMessagesAreDeletedWithTheirTopic(t *testing.T) {
-	for _, hasQueue := range []bool{false, true} {
-		f := newTimerFixture(t, func(c *Config) { c.TimerRollWindowSlot = 6 })
-		send := func(prefix string) {
-			f.sent(prefix+"Delayed", "DELAY=1")
-			f.sent(prefix+"Scheduled", "TIMER_DELAY_SEC=3")
-			f.sent(prefix+"Rolled", "TIMER_DELAY_SEC=9")
+	withVirtualTime(t, func(t *testing.T) {
+		for _, hasQueue := range []bool{false, true} {
+			f := newTimerFixture(t, func(c *Config) { c.TimerRollWindowSlot = 6 })
+			send := func(prefix string) {
+				f.sent(prefix+"Delayed", "DELAY=1")
+				f.sent(prefix+"Scheduled", "TIMER_DELAY_SEC=3")
+				f.sent(prefix+"Rolled", "TIMER_DELAY_SEC=9")
+			}
+			f.w.makeTopic(1)
+			if hasQueue {
+				f.w.sendTo(0)
+			}
+			send("old")
+			require.Equal(t, protocol.Success, f.w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
+			f.w.makeTopic(1)
+			send("new")
+			f.restart()
+			testkit.Eventually(t, func() bool {
+				f.clock.Advance(time.Second)
+				waiting, _ := f.b.Waiting()
+				return waiting == 0 && len(f.bodies()) >= 3
+			}, "all messages are due")
+			require.ElementsMatch(t, []string{"newDelayed", "newScheduled", "newRolled"}, f.bodies())
 		}
-		f.w.makeTopic(1)
-		if hasQueue {
-			f.w.sendTo(0)
-		}
-		send("old")
-		require.Equal(t, protocol.Success, f.w.call(protocol.DeleteTopicInBroker, "topic=T", "").Code)
-		f.w.makeTopic(1)
-		send("new")
-		f.restart()
-		testkit.Eventually(t, func() bool {
-			f.clock.Advance(time.Second)
-			waiting, _ := f.b.Waiting()
-			return waiting == 0 && len(f.bodies()) >= 3
-		}, "all messages are due")
-		require.ElementsMatch(t, []string{"newDelayed", "newScheduled", "newRolled"}, f.bodies())
-	}
+	})
 }

@@ -20,6 +20,7 @@ import (
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/remoting/remotingtest"
 )
 
 // fakeNamesrv is a NameServer that records registrations.
@@ -41,15 +42,21 @@ type fakeNamesrv struct {
 
 func newFakeNamesrv(t *testing.T) *fakeNamesrv {
 	t.Helper()
+	return newFakeNamesrvAt(t, net.Listen, "127.0.0.1:0")
+}
+
+func newFakeNamesrvAt(t *testing.T, listen func(network, addr string) (net.Listener, error), addr string) *fakeNamesrv {
+	t.Helper()
 	ns := &fakeNamesrv{}
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 100, false)
 	remoting.Handle(mux, protocol.RegisterBroker, lane, ns.register)
 	remoting.Handle(mux, protocol.UnregisterBroker, lane, ns.unregister)
 	remoting.Handle(mux, protocol.GetRouteInfoByTopic, lane, ns.route)
 	remoting.Handle(mux, protocol.QueryTopicConsumeByWho, lane, ns.topicConsumers)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := listen("tcp", addr)
 	require.NoError(t, err)
-	ns.port = strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+	_, ns.port, err = net.SplitHostPort(l.Addr().String())
+	require.NoError(t, err)
 	server := remoting.NewServer(remoting.DefaultServerConfig(), mux, zerolog.Nop(), remoting.Hooks{})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -160,7 +167,12 @@ func newDeadNamesrv(t *testing.T) (port string) {
 // because sockets compare request deadlines with the real time.
 func newRegisteringBroker(t *testing.T, servers string, change func(*Config)) (b *bareBroker, stop func()) {
 	t.Helper()
-	b = newBareBrokerWith(t, time.Now(), Deps{}, func(c *Config) {
+	return newRegisteringBrokerWith(t, Deps{}, servers, change)
+}
+
+func newRegisteringBrokerWith(t *testing.T, deps Deps, servers string, change func(*Config)) (b *bareBroker, stop func()) {
+	t.Helper()
+	b = newBareBrokerWith(t, time.Now(), deps, func(c *Config) {
 		c.NamesrvAddr, c.RegisterBrokerTimeoutMills = servers, 3_600_000
 		if change != nil {
 			change(c)
@@ -182,34 +194,37 @@ func newRegisteringBroker(t *testing.T, servers string, change func(*Config)) (b
 }
 
 func TestRegistrationAtTheStartLaterAndOnChanges(t *testing.T) {
-	ns := newFakeNamesrv(t)
-	b, stop := newRegisteringBroker(t, " localhost:"+ns.port+" ; ;", nil)
-	ns.awaitRegistrations(t, 1)
-	body, header := ns.last()
-	acting, all := false, true
-	crc := header.BodyCRC32
-	require.Equal(t, protocol.RegisterBrokerHeader{
-		BrokerName: "broker-a", BrokerAddr: "127.0.0.1:10911", ClusterName: "DefaultCluster", HAServerAddr: "127.0.0.1:10912",
-		EnableActingMaster: &acting, BodyCRC32: crc, AllTopics: &all,
-	}, header)
-	topics, version := b.topics.All()
-	require.Equal(t, topics, body.TopicConfigSerializeWrapper.TopicConfigTable)
-	require.Equal(t, version, body.TopicConfigSerializeWrapper.DataVersion)
+	withVirtualTime(t, func(t *testing.T) {
+		network := new(remotingtest.Network)
+		ns := newFakeNamesrvAt(t, network.Listen, "localhost:9876")
+		b, stop := newRegisteringBrokerWith(t, Deps{Dial: network.Dial}, " localhost:"+ns.port+" ; ;", nil)
+		ns.awaitRegistrations(t, 1)
+		body, header := ns.last()
+		acting, all := false, true
+		crc := header.BodyCRC32
+		require.Equal(t, protocol.RegisterBrokerHeader{
+			BrokerName: "broker-a", BrokerAddr: "127.0.0.1:10911", ClusterName: "DefaultCluster", HAServerAddr: "127.0.0.1:10912",
+			EnableActingMaster: &acting, BodyCRC32: crc, AllTopics: &all,
+		}, header)
+		topics, version := b.topics.All()
+		require.Equal(t, topics, body.TopicConfigSerializeWrapper.TopicConfigTable)
+		require.Equal(t, version, body.TopicConfigSerializeWrapper.DataVersion)
 
-	b.clock.Advance(10*time.Second - 1)
-	b.clock.Advance(1)
-	ns.awaitRegistrations(t, 2)
-	b.clock.Advance(30 * time.Second)
-	ns.awaitRegistrations(t, 3)
-	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
-	ns.awaitRegistrations(t, 4)
-	body, _ = ns.last()
-	require.Contains(t, body.TopicConfigSerializeWrapper.TopicConfigTable, "T", "the response is sent after the registration")
+		b.advance(10*time.Second - 1)
+		b.advance(1)
+		ns.awaitRegistrations(t, 2)
+		b.advance(30 * time.Second)
+		ns.awaitRegistrations(t, 3)
+		b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
+		ns.awaitRegistrations(t, 4)
+		body, _ = ns.last()
+		require.Contains(t, body.TopicConfigSerializeWrapper.TopicConfigTable, "T", "the response is sent after the registration")
 
-	b.awaitRegistered(0)
-	stop()
-	_, unregistered := ns.counts()
-	require.Equal(t, 1, unregistered)
+		b.awaitRegistered(0)
+		stop()
+		_, unregistered := ns.counts()
+		require.Equal(t, 1, unregistered)
+	})
 }
 
 // awaitRegistered waits until the NameServer at an index has accepted a registration.
@@ -231,16 +246,19 @@ func TestADeadNameServerDoesNotBlockTopicCreation(t *testing.T) {
 }
 
 func TestARejectedRegistrationIsRetried(t *testing.T) {
-	ns := newFakeNamesrv(t)
-	ns.reject = true
-	b, _ := newRegisteringBroker(t, "127.0.0.1:"+ns.port, nil)
-	testkit.Eventually(t, func() bool { ns.mu.Lock(); defer ns.mu.Unlock(); return ns.rejected > 0 }, "the first registration is rejected")
-	ns.setReject(false)
-	testkit.Eventually(t, func() bool {
-		b.clock.Advance(5 * time.Second)
-		got, _ := ns.counts()
-		return got > 0
-	}, "it is tried again")
+	withVirtualTime(t, func(t *testing.T) {
+		network := new(remotingtest.Network)
+		ns := newFakeNamesrvAt(t, network.Listen, "127.0.0.1:9876")
+		ns.reject = true
+		b, _ := newRegisteringBrokerWith(t, Deps{Dial: network.Dial}, "127.0.0.1:"+ns.port, nil)
+		testkit.Eventually(t, func() bool { ns.mu.Lock(); defer ns.mu.Unlock(); return ns.rejected > 0 }, "the first registration is rejected")
+		ns.setReject(false)
+		testkit.Eventually(t, func() bool {
+			b.advance(5 * time.Second)
+			got, _ := ns.counts()
+			return got > 0
+		}, "it is tried again")
+	})
 }
 
 func TestTheBrokersPermissionMasksThatOfTopics(t *testing.T) {

@@ -4,6 +4,7 @@ package broker
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -101,10 +102,6 @@ func TestReplyReachesTheProducer(t *testing.T) {
 
 // Requests relayed to an unresponsive client time out as in Java. conformance/wire has Java's responses.
 func TestRelayToAnUnresponsiveClientTimesOut(t *testing.T) {
-	b := newBareBroker(t, nil)
-	id, _ := b.mustSend("T", "", "m0").Field("msgId")
-	b.mustCall(protocol.HeartBeat, "", heartbeatBody("cid", "CG", 0, false, "T"))
-	b.peer.silent = true
 	for name, c := range map[string]struct {
 		code   int32
 		fields string
@@ -113,24 +110,30 @@ func TestRelayToAnUnresponsiveClientTimesOut(t *testing.T) {
 		remark string
 	}{
 		"running info": {protocol.GetConsumerRunningInfo, "consumerGroup=CG clientId=cid", 10 * time.Second, protocol.ConsumeMsgTimeout, "consumer <CG> <cid> Timeout: no response within 10s"},
-		"a message": {protocol.ConsumeMessageDirectly, "consumerGroup=CG clientId=cid topic=T msgId=" + id, 10 * time.Second, protocol.ConsumeMsgTimeout,
+		"a message": {protocol.ConsumeMessageDirectly, "consumerGroup=CG clientId=cid topic=T msgId=$ID", 10 * time.Second, protocol.ConsumeMsgTimeout,
 			"consumer <CG> <cid> Timeout: no response within 10s"},
 		"status": {protocol.InvokeBrokerToGetConsumerStatus, "group=CG topic=T", 5 * time.Second, protocol.Success, unsetRemark},
 		"a reply": {protocol.SendReplyMessage, sendFields("T", "properties="+props("REPLY_TO_CLIENT=cid")), 10 * time.Second, protocol.SystemError,
 			"push reply message to cidfail."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			done := make(chan *protocol.Command, 1)
-			go func() { done <- b.call(c.code, c.fields, "body") }()
-			waits, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			defer cancel()
-			require.NoError(t, b.clock.BlockUntilContext(waits, 1))
-			b.clock.Advance(c.after - time.Millisecond)
-			require.NoError(t, b.clock.BlockUntilContext(waits, 1), "it still waits")
-			b.clock.Advance(time.Millisecond)
-			resp := <-done
-			require.Equal(t, c.want, resp.Code)
-			require.Equal(t, c.remark, resp.Remark)
+			withVirtualTime(t, func(t *testing.T) {
+				b := newBareBroker(t, nil)
+				id, _ := b.mustSend("T", "", "m0").Field("msgId")
+				b.mustCall(protocol.HeartBeat, "", heartbeatBody("cid", "CG", 0, false, "T"))
+				b.peer.silent = true
+				done := make(chan *protocol.Command, 1)
+				go func() { done <- b.call(c.code, strings.ReplaceAll(c.fields, "$ID", id), "body") }()
+				waits, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				require.NoError(t, b.clock.BlockUntilContext(waits, 1))
+				b.advance(c.after - time.Millisecond)
+				require.NoError(t, b.clock.BlockUntilContext(waits, 1), "it still waits")
+				b.advance(time.Millisecond)
+				resp := <-done
+				require.Equal(t, c.want, resp.Code)
+				require.Equal(t, c.remark, resp.Remark)
+			})
 		})
 	}
 }

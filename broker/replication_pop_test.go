@@ -53,98 +53,106 @@ func (p *pair) acting() {
 func TestPopsPassBetweenMasterAndActingSlave(t *testing.T) {
 	for name, escapes := range map[string]bool{"enableRemoteEscape": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster, c.EnableRemoteEscape = true, escapes })
-			p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
-			for _, body := range []string{"acked there", "acked here", "left there", "acked at once", "acked later", "left here", "new"} {
-				p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
-			}
-			there := p.popAt(p.master, "acked there", "acked here", "left there")
-			p.ackAt(p.master, there[0])
-			p.awaitCaughtUp()
-			p.awaitMetadataSync()
-			p.awaitCaughtUp()
-			p.stop(p.master)
-			p.acting()
-			p.ackAt(p.slave, there[1])
-			here := p.popAt(p.slave, "acked at once", "acked later", "left here")
-			p.ackAt(p.slave, here[0])
-			p.stop(p.slave)
-			p.startSlave()
-			p.acting()
-			p.ackAt(p.slave, here[1])
+			withVirtualTime(t, func(t *testing.T) {
+				p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster, c.EnableRemoteEscape = true, escapes })
+				p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+				for _, body := range []string{"acked there", "acked here", "left there", "acked at once", "acked later", "left here", "new"} {
+					p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
+				}
+				there := p.popAt(p.master, "acked there", "acked here", "left there")
+				p.ackAt(p.master, there[0])
+				p.awaitCaughtUp()
+				p.awaitMetadataSync()
+				p.awaitCaughtUp()
+				p.stop(p.master)
+				p.acting()
+				p.ackAt(p.slave, there[1])
+				here := p.popAt(p.slave, "acked at once", "acked later", "left here")
+				p.ackAt(p.slave, here[0])
+				p.stop(p.slave)
+				p.startSlave()
+				p.acting()
+				p.ackAt(p.slave, here[1])
 
-			p.startMaster(p.masterDisk)
-			p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
-			p.until("the master knows", func() bool {
-				next, _ := p.master.offsets.Query("G", "T", 0)
-				return next == 6 && !p.slave.pops.HasBuffered()
+				p.startMaster(p.masterDisk)
+				p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+				p.until("the master knows", func() bool {
+					next, _ := p.master.offsets.Query("G", "T", 0)
+					return next == 6 && !p.slave.pops.HasBuffered()
+				})
+				var got []string
+				for end := p.clock.Now().Add(2 * popAtMs * time.Millisecond); p.clock.Now().Before(end); p.clock.Advance(time.Second) {
+					resp := p.call(p.master, protocol.PopMessage, popFields("T", "invisibleTime=3600000"), "")
+					got = append(got, bodiesOf(t, resp.Body)...)
+				}
+				require.ElementsMatch(t, []string{"left there", "left here", "new"}, got)
 			})
-			var got []string
-			for end := p.clock.Now().Add(2 * popAtMs * time.Millisecond); p.clock.Now().Before(end); p.clock.Advance(time.Second) {
-				resp := p.call(p.master, protocol.PopMessage, popFields("T", "invisibleTime=3600000"), "")
-				got = append(got, bodiesOf(t, resp.Body)...)
-			}
-			require.ElementsMatch(t, []string{"left there", "left here", "new"}, got)
 		})
 	}
 }
 
 // A slave forwards pop requests from clients whose route is stale to the master.
 func TestASlaveForwardsPopsToItsMaster(t *testing.T) {
-	p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
-	p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
-	p.mustCall(protocol.SendMessage, sendFields("T", ""), "one")
-	p.mustCall(protocol.SendMessage, sendFields("T", ""), "two")
-	p.awaitCaughtUp()
-	receipts := p.popAt(p.slave, "one")
-	p.popAt(p.master, "two")
-	p.ackAt(p.slave, receipts[0])
-	p.until("the unacknowledged message is redelivered", func() bool {
-		p.clock.Advance(time.Second)
-		return len(p.master.records(message.PopRetryTopic("T", "G"))) > 0
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
+		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "one")
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "two")
+		p.awaitCaughtUp()
+		receipts := p.popAt(p.slave, "one")
+		p.popAt(p.master, "two")
+		p.ackAt(p.slave, receipts[0])
+		p.until("the unacknowledged message is redelivered", func() bool {
+			p.clock.Advance(time.Second)
+			return len(p.master.records(message.PopRetryTopic("T", "G"))) > 0
+		})
+		require.Equal(t, "two", string(p.master.records(message.PopRetryTopic("T", "G"))[0].Body))
 	})
-	require.Equal(t, "two", string(p.master.records(message.PopRetryTopic("T", "G"))[0].Body))
 }
 
 // A slave that has never replicated has no topics, and responds to pops with TOPIC_NOT_EXIST, as to pulls.
 func TestASlaveWithoutMetadataRejectsPops(t *testing.T) {
-	p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
-	p.stop(p.slave)
-	p.stop(p.master)
-	p.slaveDisk = vfs.NewMem()
-	p.startSlave()
-	for range 2 {
-		require.Equal(t, protocol.TopicNotExist, p.call(p.slave, protocol.PullMessage, pullFields("T", 0, ""), "").Code)
-		require.Equal(t, protocol.TopicNotExist, p.call(p.slave, protocol.PopMessage, popFields("T", ""), "").Code)
-		p.acting()
-	}
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
+		p.stop(p.slave)
+		p.stop(p.master)
+		p.slaveDisk = vfs.NewMem()
+		p.startSlave()
+		for range 2 {
+			require.Equal(t, protocol.TopicNotExist, p.call(p.slave, protocol.PullMessage, pullFields("T", 0, ""), "").Code)
+			require.Equal(t, protocol.TopicNotExist, p.call(p.slave, protocol.PopMessage, popFields("T", ""), "").Code)
+			p.acting()
+		}
+	})
 }
 
 // A promoted slave that has the commit log but no offsets does not revive old pops again.
 func TestAPromotedSlaveDoesNotReviveOldPops(t *testing.T) {
-	p := newPair(t, nil)
-	again := message.PopRetryTopic("T", "G")
-	p.mustCall(protocol.SendMessage, sendFields("T", ""), "old")
-	require.Equal(t, []string{"old"}, p.popped(p.master))
-	p.until("the message is redelivered", func() bool { return len(p.master.records(again)) == 1 })
-	p.clock.Advance(popservice.MaxReviveLag + time.Minute)
-	start := p.clock.Now()
-	p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
-	p.awaitCaughtUp()
-	p.awaitMetadataSync()
-	p.stop(p.slave)
-	p.stop(p.master)
-	for _, name := range []string{"consumerOffset.json", "consumerOffset.json.bak"} {
-		if err := p.slaveDisk.Remove("/store/config/" + name); err != nil {
-			require.ErrorIs(t, err, fs.ErrNotExist)
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, nil)
+		again := message.PopRetryTopic("T", "G")
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "old")
+		require.Equal(t, []string{"old"}, p.popped(p.master))
+		p.until("the message is redelivered", func() bool { return len(p.master.records(again)) == 1 })
+		p.clock.Advance(popservice.MaxReviveLag + time.Minute)
+		start := p.clock.Now()
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
+		p.awaitCaughtUp()
+		p.awaitMetadataSync()
+		p.stop(p.slave)
+		p.stop(p.master)
+		for _, name := range []string{"consumerOffset.json", "consumerOffset.json.bak"} {
+			if err := p.slaveDisk.Remove("/store/config/" + name); err != nil {
+				require.ErrorIs(t, err, fs.ErrNotExist)
+			}
 		}
-	}
-	p.startMaster(p.slaveDisk)
-	p.until("the revive service has run", func() bool {
-		p.clock.Advance(time.Second)
-		return p.clock.Since(start) > 2*time.Minute
+		p.startMaster(p.slaveDisk)
+		p.until("the revive service has run", func() bool {
+			p.clock.Advance(time.Second)
+			return p.clock.Since(start) > 2*time.Minute
+		})
+		require.Len(t, p.master.records(again), 1)
 	})
-	require.Len(t, p.master.records(again), 1)
 }
 
 // The slave replays the checkpoints that are newer than its offsets only if it knows that the group has pops.

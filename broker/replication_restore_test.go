@@ -63,44 +63,48 @@ func (p *pair) serveNames(addr string, otherMasters ...string) {
 
 // The timer checkpoint is in the config directory, too.
 func TestAMasterWithLostTablesRepeatsNoTimedMessage(t *testing.T) {
-	p := newPair(t, nil)
-	p.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=3")), "done")
-	p.until("the master delivers it", func() bool { return len(p.master.records("T")) == 1 })
-	p.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=120")), "waits")
-	p.awaitCaughtUp()
-	p.awaitMetadataSync()
-	p.awaitMetadataSync()
-	p.loseConfig()
-	_, known := p.master.topics.Get("T")
-	require.True(t, known)
-	p.until("the other one is delivered", func() bool {
-		p.clock.Advance(time.Second)
-		records := p.master.records("T")
-		return string(records[len(records)-1].Body) == "waits"
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, nil)
+		p.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=3")), "done")
+		p.until("the master delivers it", func() bool { return len(p.master.records("T")) == 1 })
+		p.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TIMER_DELAY_SEC=120")), "waits")
+		p.awaitCaughtUp()
+		p.awaitMetadataSync()
+		p.awaitMetadataSync()
+		p.loseConfig()
+		_, known := p.master.topics.Get("T")
+		require.True(t, known)
+		p.until("the other one is delivered", func() bool {
+			p.clock.Advance(time.Second)
+			records := p.master.records("T")
+			return string(records[len(records)-1].Body) == "waits"
+		})
+		require.Len(t, p.master.records("T"), 2)
 	})
-	require.Len(t, p.master.records("T"), 2)
 }
 
 // No other master of the cluster has the users, and the slave would replace its own with the master's empty table.
 func TestAMasterRestoresLostUsers(t *testing.T) {
-	p := newPair(t, func(c *Config) {
-		c.AuthenticationEnabled, c.InnerClientCredentials = true, `{"accessKey":"inner","secretKey":"pw"}`
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) {
+			c.AuthenticationEnabled, c.InnerClientCredentials = true, `{"accessKey":"inner","secretKey":"pw"}`
+		})
+		signed := remotingtest.Request(protocol.SendMessage, sendFields("T", ""), "m")
+		remoting.Credentials{AccessKey: "inner", SecretKey: "pw"}.Sign(signed)
+		resp, err := p.master.Handle(t.Context(), &fakePeer{id: 1}, signed)
+		require.NoError(t, err)
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		alice := protocol.UserInfo{Username: "alice", Password: "pw", UserType: "Normal", UserStatus: "enable"}
+		require.NoError(t, p.master.auth.Accounts.Create(alice, false))
+		p.awaitCaughtUp()
+		p.until("the slave knows her", func() bool { _, known := p.slave.auth.Accounts.User("alice"); return known })
+		p.loseConfig()
+		p.awaitMetadataSync()
+		for name, b := range map[string]*liveBroker{"master": p.master, "slave": p.slave} {
+			there, _ := b.auth.Accounts.User("alice")
+			assert.Equal(t, alice, there, name)
+		}
 	})
-	signed := remotingtest.Request(protocol.SendMessage, sendFields("T", ""), "m")
-	remoting.Credentials{AccessKey: "inner", SecretKey: "pw"}.Sign(signed)
-	resp, err := p.master.Handle(t.Context(), &fakePeer{id: 1}, signed)
-	require.NoError(t, err)
-	require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-	alice := protocol.UserInfo{Username: "alice", Password: "pw", UserType: "Normal", UserStatus: "enable"}
-	require.NoError(t, p.master.auth.Accounts.Create(alice, false))
-	p.awaitCaughtUp()
-	p.until("the slave knows her", func() bool { _, known := p.slave.auth.Accounts.User("alice"); return known })
-	p.loseConfig()
-	p.awaitMetadataSync()
-	for name, b := range map[string]*liveBroker{"master": p.master, "slave": p.slave} {
-		there, _ := b.auth.Accounts.User("alice")
-		assert.Equal(t, alice, there, name)
-	}
 }
 
 // A start that is stopped while it searches for a slave writes no topics.json, so the next start searches again.

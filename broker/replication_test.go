@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
@@ -28,7 +27,7 @@ import (
 // paused.
 type pair struct {
 	t                     *testing.T
-	clock                 *clockwork.FakeClock
+	clock                 *steppedClock
 	network               remotingtest.Network
 	master, slave         *liveBroker
 	slaveDisk, masterDisk *vfs.Mem
@@ -43,9 +42,9 @@ type pair struct {
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 }
 
+// newPair starts both Brokers. The test must run in withVirtualTime.
 func newPair(t *testing.T, change func(*Config)) *pair {
-	t.Parallel() // these tests spend most of their time waiting
-	p := &pair{t: t, clock: clockwork.NewFakeClockAt(time.UnixMilli(timerStartMs)), slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: change}
+	p := &pair{t: t, clock: newSteppedClock(time.UnixMilli(timerStartMs)), slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: change}
 	p.startMaster(p.masterDisk)
 	p.startSlave()
 	t.Cleanup(func() {

@@ -147,19 +147,21 @@ func TestOffsetsStayAfterACleanStop(t *testing.T) {
 
 // A message stored while the clock was a day ahead does not affect later delayed messages.
 func TestADelayAfterAClockThatWasAhead(t *testing.T) {
-	clock := clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))
-	b := newBroker(t, vfs.NewMem(), clock, nil)
-	w := dial(t, b, "10911")
-	clock.Advance(24 * time.Hour)
-	require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "x").Code)
-	clock.Advance(-24 * time.Hour)
-	for _, level := range []int{4, 1} {
-		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("Later", fmt.Sprint("properties=", props(fmt.Sprint("DELAY=", level)))), fmt.Sprint(level)).Code)
-	}
-	testkit.Eventually(t, func() bool {
-		clock.Advance(100 * time.Millisecond)
-		return len(b.records("Later")) > 0
-	}, "the message with a delay of 1 s is delivered")
-	require.Equal(t, "1", string(b.records("Later")[0].Body))
-	require.Len(t, b.records("Later"), 1)
+	withVirtualTime(t, func(t *testing.T) {
+		clock := newSteppedClock(time.UnixMilli(1_700_000_000_000))
+		b := newBroker(t, vfs.NewMem(), clock, nil)
+		w := dial(t, b, "10911")
+		clock.Advance(24 * time.Hour)
+		require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("T", ""), "x").Code)
+		clock.Advance(-24 * time.Hour)
+		for _, level := range []int{4, 1} {
+			require.Equal(t, protocol.Success, w.call(protocol.SendMessage, sendFields("Later", fmt.Sprint("properties=", props(fmt.Sprint("DELAY=", level)))), fmt.Sprint(level)).Code)
+		}
+		testkit.Eventually(t, func() bool {
+			clock.Advance(100 * time.Millisecond)
+			return len(b.records("Later")) > 0
+		}, "the message with a delay of 1 s is delivered")
+		require.Equal(t, "1", string(b.records("Later")[0].Body))
+		require.Len(t, b.records("Later"), 1)
+	})
 }

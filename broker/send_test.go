@@ -285,17 +285,19 @@ func TestDeadLetters(t *testing.T) {
 }
 
 func TestSyncFlushWaitsForTheDisk(t *testing.T) {
-	b := newBareBroker(t, func(c *Config) { c.FlushDiskType = store.SyncFlush })
-	// Nothing is flushed, because the store's goroutines do not run.
-	b.mustSend("T", "properties="+props("WAIT=false"), "x")
-	done := make(chan *protocol.Command)
-	go func() { done <- b.call(protocol.SendMessage, sendFields("T", "properties="+props("UNIQ_KEY=U")), "x") }()
-	require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
-	b.clock.Advance(5 * time.Second)
-	resp := <-done
-	require.Equal(t, protocol.FlushDiskTimeout, resp.Code)
-	id, _ := resp.Field("transactionId")
-	require.Equal(t, "U", id, "the header is there: the message is stored")
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBareBroker(t, func(c *Config) { c.FlushDiskType = store.SyncFlush })
+		// Nothing is flushed, because the store's goroutines do not run.
+		b.mustSend("T", "properties="+props("WAIT=false"), "x")
+		done := make(chan *protocol.Command)
+		go func() { done <- b.call(protocol.SendMessage, sendFields("T", "properties="+props("UNIQ_KEY=U")), "x") }()
+		require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
+		b.advance(5 * time.Second)
+		resp := <-done
+		require.Equal(t, protocol.FlushDiskTimeout, resp.Code)
+		id, _ := resp.Field("transactionId")
+		require.Equal(t, "U", id, "the header is there: the message is stored")
+	})
 }
 
 // One fsync completes all sends that it covers. While they wait, sends beyond the lane's capacity are rejected.

@@ -32,7 +32,7 @@ import (
 type dedupFixture struct {
 	*liveBroker
 	t        *testing.T
-	clock    *clockwork.FakeClock
+	clock    *steppedClock
 	disk     *vfs.Mem
 	journal  logBuffer
 	registry *prometheus.Registry
@@ -43,7 +43,7 @@ type dedupFixture struct {
 const windowed = "attributes=+duplicate.window.seconds=15"
 
 func newDedupFixture(t *testing.T, change func(*Config)) *dedupFixture {
-	f := &dedupFixture{t: t, clock: clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000)), change: change}
+	f := &dedupFixture{t: t, clock: newSteppedClock(time.UnixMilli(1_700_000_000_000)), change: change}
 	f.start(vfs.NewMem())
 	f.must(protocol.UpdateAndCreateTopic, newTopicFields("T", windowed), "")
 	return f
@@ -118,30 +118,34 @@ func TestRetryGetsTheResponseOfTheFirstAttempt(t *testing.T) {
 		"power loss": func(f *dedupFixture) { f.start(f.disk.CrashClone(rand.New(rand.NewSource(1)))) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newDedupFixture(t, func(c *Config) { c.FlushDiskType, c.EnabledAppendPropCRC = store.SyncFlush, true })
-			first := map[string]protocol.SendResult{}
-			for kind, k := range kinds {
-				first[kind] = f.send(k.properties+" traceparent=1 UNIQ_KEY="+kind, k.more+" queueId=1")
-			}
-			require.NotEmpty(t, first["timed"].RecallHandle)
-			end := f.store.Marks().Appended
-			loseResponses(f)
-			f.clock.Advance(3 * time.Second)
-			for kind, k := range kinds {
-				require.Equal(t, first[kind], f.send("traceparent=2 UNIQ_KEY="+kind+" "+k.properties, k.more+" queueId=2"), kind)
-			}
-			require.Equal(t, end, f.store.Marks().Appended)
+			withVirtualTime(t, func(t *testing.T) {
+				f := newDedupFixture(t, func(c *Config) { c.FlushDiskType, c.EnabledAppendPropCRC = store.SyncFlush, true })
+				first := map[string]protocol.SendResult{}
+				for kind, k := range kinds {
+					first[kind] = f.send(k.properties+" traceparent=1 UNIQ_KEY="+kind, k.more+" queueId=1")
+				}
+				require.NotEmpty(t, first["timed"].RecallHandle)
+				end := f.store.Marks().Appended
+				loseResponses(f)
+				f.clock.Advance(3 * time.Second)
+				for kind, k := range kinds {
+					require.Equal(t, first[kind], f.send("traceparent=2 UNIQ_KEY="+kind+" "+k.properties, k.more+" queueId=2"), kind)
+				}
+				require.Equal(t, end, f.store.Marks().Appended)
+			})
 		})
 	}
 }
 
 func TestARetryAfterTheDeliveryTime(t *testing.T) {
-	f := newDedupFixture(t, nil)
-	const at = "TIMER_DELIVER_MS=1700000002000"
-	first := f.send(at, "")
-	f.reconnect()
-	f.clock.Advance(3 * time.Second)
-	require.Equal(t, first, f.send(at, ""))
+	withVirtualTime(t, func(t *testing.T) {
+		f := newDedupFixture(t, nil)
+		const at = "TIMER_DELIVER_MS=1700000002000"
+		first := f.send(at, "")
+		f.reconnect()
+		f.clock.Advance(3 * time.Second)
+		require.Equal(t, first, f.send(at, ""))
+	})
 }
 
 // Each case differs in one respect from a retry that would be deduplicated.
@@ -207,17 +211,19 @@ func TestPossiblyIntentionalSendsAreStored(t *testing.T) {
 		"about to be checked": {properties: halfProps, more: halfFields, between: func(f *dedupFixture) { f.clock.Advance(5 * time.Second) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newDedupFixture(t, func(c *Config) { c.DuplicateWindowSeconds, c.TimerWheelEnable = 15, false })
-			f.send(row.properties, row.more)
-			if row.between != nil {
-				row.between(f)
-			}
-			f.reconnect()
-			end := f.store.Marks().Appended
-			resp := f.must(protocol.SendMessage, keyed(row.properties+" "+row.second[0], row.more+" "+row.second[1]), "body"+row.second[2])
-			_, phyOffset, err := message.ParseOffsetMsgID(sendResult(t, resp).MsgID)
-			require.NoError(t, err)
-			require.GreaterOrEqual(t, phyOffset, end)
+			withVirtualTime(t, func(t *testing.T) {
+				f := newDedupFixture(t, func(c *Config) { c.DuplicateWindowSeconds, c.TimerWheelEnable = 15, false })
+				f.send(row.properties, row.more)
+				if row.between != nil {
+					row.between(f)
+				}
+				f.reconnect()
+				end := f.store.Marks().Appended
+				resp := f.must(protocol.SendMessage, keyed(row.properties+" "+row.second[0], row.more+" "+row.second[1]), "body"+row.second[2])
+				_, phyOffset, err := message.ParseOffsetMsgID(sendResult(t, resp).MsgID)
+				require.NoError(t, err)
+				require.GreaterOrEqual(t, phyOffset, end)
+			})
 		})
 	}
 }
@@ -334,22 +340,24 @@ func TestInvalidWindowsAreRejected(t *testing.T) {
 }
 
 func TestAFullWindowGetsShorter(t *testing.T) {
-	f := newDedupFixture(t, func(c *Config) { c.DuplicateMaxKeys = repeat.LeastKeys })
-	keys := make([]string, 2000)
-	for round := range 10 {
-		for i := range keys {
-			keys[i] = fmt.Sprintf("UNIQ_KEY=%d-%d", round, i)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newDedupFixture(t, func(c *Config) { c.DuplicateMaxKeys = repeat.LeastKeys })
+		keys := make([]string, 2000)
+		for round := range 10 {
+			for i := range keys {
+				keys[i] = fmt.Sprintf("UNIQ_KEY=%d-%d", round, i)
+			}
+			f.batch("", keys...)
+			f.clock.Advance(time.Second)
 		}
-		f.batch("", keys...)
-		f.clock.Advance(time.Second)
-	}
-	testkit.Eventually(t, func() bool { f.dedup.Sweep(); return f.journal.contains("raise duplicateMaxKeys") }, "the warning")
-	require.Less(t, f.dedup.Window.Reach(15), int32(5))
-	f.reconnect()
-	require.EqualValues(t, 19_999, f.send("UNIQ_KEY=9-1999", "").QueueOffset)
-	require.EqualValues(t, 20_000, f.send("UNIQ_KEY=0-0", "").QueueOffset)
-	f.clock.Advance(16 * time.Second)
-	require.Zero(t, f.dedup.Window.Sweep())
+		testkit.Eventually(t, func() bool { f.dedup.Sweep(); return f.journal.contains("raise duplicateMaxKeys") }, "the warning")
+		require.Less(t, f.dedup.Window.Reach(15), int32(5))
+		f.reconnect()
+		require.EqualValues(t, 19_999, f.send("UNIQ_KEY=9-1999", "").QueueOffset)
+		require.EqualValues(t, 20_000, f.send("UNIQ_KEY=0-0", "").QueueOffset)
+		f.clock.Advance(16 * time.Second)
+		require.Zero(t, f.dedup.Window.Sweep())
+	})
 }
 
 func TestClockJumpIsLogged(t *testing.T) {
@@ -384,6 +392,7 @@ func TestAWindowWithoutAnIndexBeginsEmpty(t *testing.T) {
 func TestRetriesWhileTheFirstAttemptIsStalled(t *testing.T) {
 	t.Parallel()
 	f := newDedupFixture(t, nil)
+	f.clock.noWait = true // the stalled write holds the commit log's mutex, which other goroutines wait for
 	f.send("UNIQ_KEY=before", "")
 	var writing atomic.Bool
 	done := make(chan struct{})
@@ -425,39 +434,44 @@ func (f *dedupFixture) over(l *producerConn, properties string) *protocol.Comman
 
 // A client's kernel may use the same source port for connections to both ports of a Broker.
 func TestAConnectionOutlivesAnotherFromItsPort(t *testing.T) {
-	f := newDedupFixture(t, nil)
-	stays, goes := f.connFrom(1), f.connFrom(1)
-	f.over(stays, "UNIQ_KEY=a")
-	f.over(goes, "UNIQ_KEY=b")
-	goes.disconnect()
-	f.clock.Advance(20 * time.Second)
-	f.dedup.Sweep()
-	f.over(stays, "")
-	f.over(stays, "")
-	require.Len(t, f.records("T"), 4)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newDedupFixture(t, nil)
+		stays, goes := f.connFrom(1), f.connFrom(1)
+		f.over(stays, "UNIQ_KEY=a")
+		f.over(goes, "UNIQ_KEY=b")
+		goes.disconnect()
+		f.clock.Advance(20 * time.Second)
+		f.dedup.Sweep()
+		f.over(stays, "")
+		f.over(stays, "")
+		require.Len(t, f.records("T"), 4)
+	})
 }
 
 // Applications postpone a timeout by recalling the message and sending it again.
 func TestARecalledMessageCanBeSentAgain(t *testing.T) {
-	f := newDedupFixture(t, func(c *Config) { c.RecallMessageEnable = true })
-	first := f.send("TIMER_DELAY_SEC=60", "")
-	f.reconnect()
-	f.must(protocol.RecallMessage, "producerGroup=P topic=T recallHandle="+first.RecallHandle, "")
-	f.clock.Advance(2 * time.Second)
-	require.NotEqual(t, first.RecallHandle, f.send("TIMER_DELAY_SEC=60", "").RecallHandle)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newDedupFixture(t, func(c *Config) { c.RecallMessageEnable = true })
+		first := f.send("TIMER_DELAY_SEC=60", "")
+		f.reconnect()
+		f.must(protocol.RecallMessage, "producerGroup=P topic=T recallHandle="+first.RecallHandle, "")
+		f.clock.Advance(2 * time.Second)
+		require.NotEqual(t, first.RecallHandle, f.send("TIMER_DELAY_SEC=60", "").RecallHandle)
+	})
 }
 
 // After a restart the index has the id twice: for the scheduled message and for its delivery.
 func TestRetryAfterDeliveryAndRestart(t *testing.T) {
-	t.Parallel()
-	f := newDedupFixture(t, func(c *Config) { c.DuplicateWindowSeconds = dedup.MaxWindowSeconds })
-	const at = "TIMER_DELIVER_MS=1700000002000"
-	first := f.send(at, "topic=U")
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(100 * time.Millisecond)
-		_, end, _ := f.store.QueueRange("U", 0)
-		return end == 1
-	}, "the delivery")
-	f.start(f.disk)
-	require.Equal(t, first, f.send(at, "topic=U"))
+	withVirtualTime(t, func(t *testing.T) {
+		f := newDedupFixture(t, func(c *Config) { c.DuplicateWindowSeconds = dedup.MaxWindowSeconds })
+		const at = "TIMER_DELIVER_MS=1700000002000"
+		first := f.send(at, "topic=U")
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(100 * time.Millisecond)
+			_, end, _ := f.store.QueueRange("U", 0)
+			return end == 1
+		}, "the delivery")
+		f.start(f.disk)
+		require.Equal(t, first, f.send(at, "topic=U"))
+	})
 }

@@ -111,37 +111,39 @@ func TestAQueueIsHeldAtAMessageForAnotherMember(t *testing.T) {
 
 func TestMessagesThatWereHeldInVainAreRecorded(t *testing.T) {
 	for name, end := range map[string]func(wide *bareBroker){
-		"the member leaves":     func(wide *bareBroker) { wide.leave(); wide.clock.Advance(holdGrace) },
+		"the member leaves":     func(wide *bareBroker) { wide.leave(); wide.advance(holdGrace) },
 		"the member changes it": func(wide *bareBroker) { wide.subscribe("A", 3) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newHoldingBroker(t, true)
-			runStore(t, b.Broker)
-			narrow, wide := b.on(1).subscribe("A", 1), b.on(2).subscribe("A||B", 2)
-			b.sendTags("A B B C A")
-			require.Equal(t, "0 1 [A]", narrow.pulled(0))
-			end(wide)
-			b.clock.Advance(time.Second)
-			b.clients.Scan()
-			b.sendTags("B") // no member has subscribed to this one
-			for range 2 {
-				require.Equal(t, "0 6 [A]", narrow.pulled(1))
-			}
-			require.Equal(t, map[string]int64{"T/G/subscription-removed": 2}, discardCounts(b.Broker))
-			require.Equal(t, diagnostics.Balance{Stored: 6, Inflight: 2, Filtered: 2, Discarded: 2}, balanceOfT(t, b.call))
+			withVirtualTime(t, func(t *testing.T) {
+				b := newHoldingBroker(t, true)
+				runStore(t, b.Broker)
+				narrow, wide := b.on(1).subscribe("A", 1), b.on(2).subscribe("A||B", 2)
+				b.sendTags("A B B C A")
+				require.Equal(t, "0 1 [A]", narrow.pulled(0))
+				end(wide)
+				b.advance(time.Second)
+				b.clients.Scan()
+				b.sendTags("B") // no member has subscribed to this one
+				for range 2 {
+					require.Equal(t, "0 6 [A]", narrow.pulled(1))
+				}
+				require.Equal(t, map[string]int64{"T/G/subscription-removed": 2}, discardCounts(b.Broker))
+				require.Equal(t, diagnostics.Balance{Stored: 6, Inflight: 2, Filtered: 2, Discarded: 2}, balanceOfT(t, b.call))
 
-			narrow.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=6", "")
-			b.mustCall(protocol.InvokeBrokerToResetOffset, "group=G topic=T queueId=0 timestamp=0 isForce=true offset=2", "")
-			require.Equal(t, map[string]int64{"T/G/subscription-removed": 1}, discardCounts(b.Broker))
-			narrow.pulled(6)
-			require.Equal(t, "0 6 [A]", narrow.pulled(2))
-			require.Equal(t, map[string]int64{"T/G/subscription-removed": 2}, discardCounts(b.Broker))
+				narrow.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=6", "")
+				b.mustCall(protocol.InvokeBrokerToResetOffset, "group=G topic=T queueId=0 timestamp=0 isForce=true offset=2", "")
+				require.Equal(t, map[string]int64{"T/G/subscription-removed": 1}, discardCounts(b.Broker))
+				narrow.pulled(6)
+				require.Equal(t, "0 6 [A]", narrow.pulled(2))
+				require.Equal(t, map[string]int64{"T/G/subscription-removed": 2}, discardCounts(b.Broker))
 
-			b.clock.Advance(2 * time.Hour)
-			narrow.subscribe("A", 1)
-			wide.subscribe("A", 3)
-			b.clients.Scan()
-			require.Nil(t, b.subscriptions.Guard("G", "T", 1, true, nil))
+				b.advance(2 * time.Hour)
+				narrow.subscribe("A", 1)
+				wide.subscribe("A", 3)
+				b.clients.Scan()
+				require.Nil(t, b.subscriptions.Guard("G", "T", 1, true, nil))
+			})
 		})
 	}
 }
@@ -185,16 +187,18 @@ func TestAHoldingGroupRequestsASubscriptionWhoseVersionHasChanged(t *testing.T) 
 }
 
 func TestAHeldPullWaitsAndResumesWhenTheSubscriptionsChange(t *testing.T) {
-	b := newHoldingBroker(t, true)
-	b.runParked()
-	one, other := b.on(1).subscribe("A", 1), b.on(2).subscribe("B", 1)
-	b.sendTags("B")
-	done := one.poll(pullFields("T", 0, "sysFlag=2"))
-	b.sendTags("A")
-	require.Equal(t, 1, b.parked.Len(), "a new message does not wake the pull")
-	other.subscribe("A", 2)
-	testkit.Eventually(t, func() bool { b.clock.Advance(100 * time.Millisecond); return len(done) == 1 }, "the pull resumes")
-	require.Equal(t, []string{"A"}, bodiesOf(t, (<-done).Body))
+	withVirtualTime(t, func(t *testing.T) {
+		b := newHoldingBroker(t, true)
+		b.runParked()
+		one, other := b.on(1).subscribe("A", 1), b.on(2).subscribe("B", 1)
+		b.sendTags("B")
+		done := one.poll(pullFields("T", 0, "sysFlag=2"))
+		b.sendTags("A")
+		require.Equal(t, 1, b.parked.Len(), "a new message does not wake the pull")
+		other.subscribe("A", 2)
+		testkit.Eventually(t, func() bool { b.advance(100 * time.Millisecond); return len(done) == 1 }, "the pull resumes")
+		require.Equal(t, []string{"A"}, bodiesOf(t, (<-done).Body))
+	})
 }
 
 func TestAHoldingGroupServesOnlyASubscriptionThatTheClientHas(t *testing.T) {

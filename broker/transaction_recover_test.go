@@ -36,32 +36,34 @@ func TestACommitSurvivesACrashWithoutItsOpRecord(t *testing.T) {
 		properties    string
 	}{{0, 0, false, ""}, {0, 0, true, ""}, {2, 0, false, ""}, {2, 1, true, ""}, {2, 2, false, ""}, {0, 0, false, "DELAY=18"}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			f := newTxnFixture(t, func(c *Config) { c.FlushDiskType = store.SyncFlush })
-			halves := []half{f.send("m", c.properties)}
-			for range c.checks {
-				f.round(31 * time.Second)
-				copied, _ := f.nextCheckBack()
-				halves = append(halves, copied)
-			}
-			f.send("open", "")
-			require.Equal(t, protocol.Success, f.end(halves[c.named], protocol.TransactionCommit, "fromTransactionCheck=true").Code)
-			f.crash(c.powerLoss)
-			f.crash(c.powerLoss)
-			require.Empty(t, f.b.records(message.OpHalfTopic))
+			withVirtualTime(t, func(t *testing.T) {
+				f := newTxnFixture(t, func(c *Config) { c.FlushDiskType = store.SyncFlush })
+				halves := []half{f.send("m", c.properties)}
+				for range c.checks {
+					f.round(31 * time.Second)
+					copied, _ := f.nextCheckBack()
+					halves = append(halves, copied)
+				}
+				f.send("open", "")
+				require.Equal(t, protocol.Success, f.end(halves[c.named], protocol.TransactionCommit, "fromTransactionCheck=true").Code)
+				f.crash(c.powerLoss)
+				f.crash(c.powerLoss)
+				require.Empty(t, f.b.records(message.OpHalfTopic))
 
-			f.round(31 * time.Second)
-			open, _ := f.nextCheckBack()
-			require.Equal(t, "open", open.body, "only the undecided transaction is checked")
-			require.NotEmpty(t, f.b.records(message.OpHalfTopic), "a Java Broker would find the decision, too")
-			for _, h := range append(halves, open) {
-				require.Equal(t, protocol.Success, f.end(h, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
-			}
-			if c.properties == "" {
-				require.Equal(t, []string{"m", "open"}, f.delivered())
-			} else {
-				_, delayed, _ := f.b.store.QueueRange(message.ScheduleTopic, 17)
-				require.EqualValues(t, 1, delayed)
-			}
+				f.round(31 * time.Second)
+				open, _ := f.nextCheckBack()
+				require.Equal(t, "open", open.body, "only the undecided transaction is checked")
+				require.NotEmpty(t, f.b.records(message.OpHalfTopic), "a Java Broker would find the decision, too")
+				for _, h := range append(halves, open) {
+					require.Equal(t, protocol.Success, f.end(h, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
+				}
+				if c.properties == "" {
+					require.Equal(t, []string{"m", "open"}, f.delivered())
+				} else {
+					_, delayed, _ := f.b.store.QueueRange(message.ScheduleTopic, 17)
+					require.EqualValues(t, 1, delayed)
+				}
+			})
 		})
 	}
 }

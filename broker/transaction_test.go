@@ -35,7 +35,7 @@ type txnFixture struct {
 // roundsClock counts the timers that the check-back loop starts. It recognizes them by their interval, which must be
 // unique.
 type roundsClock struct {
-	*clockwork.FakeClock
+	*steppedClock
 	intervalMs int64
 	waits      atomic.Int64
 }
@@ -43,7 +43,7 @@ type roundsClock struct {
 const checkIntervalMs = 30_001
 
 func (c *roundsClock) NewTimer(d time.Duration) clockwork.Timer {
-	timer := c.FakeClock.NewTimer(d)
+	timer := c.steppedClock.NewTimer(d)
 	if d.Milliseconds() == c.intervalMs {
 		c.waits.Add(1)
 	}
@@ -57,7 +57,7 @@ func (f *txnFixture) awaitRounds(n int64) {
 }
 
 func newTxnFixture(t *testing.T, change func(*Config)) *txnFixture {
-	clock := &roundsClock{FakeClock: clockwork.NewFakeClockAt(time.UnixMilli(1_700_000_000_000))}
+	clock := &roundsClock{steppedClock: newSteppedClock(time.UnixMilli(1_700_000_000_000))}
 	f := &txnFixture{t: t, disk: vfs.NewMem(), clock: clock, cfg: change}
 	f.start()
 	return f
@@ -92,9 +92,6 @@ func (f *txnFixture) send(body, more string) half {
 	f.t.Helper()
 	resp := f.w.call(protocol.SendMessage, sendFields("T", fmt.Sprintf("sysFlag=4 bornTimestamp=%d properties=%s", f.clock.Now().UnixMilli(),
 		props("TRAN_MSG=true PGROUP=P TAGS=a UNIQ_KEY=id-"+body+" "+more))), body)
-	if resp.Code == protocol.SystemBusy { // the clock advanced during another put
-		return f.send(body, more)
-	}
 	require.Equal(f.t, protocol.Success, resp.Code, resp.Remark)
 	id, _ := resp.Field("msgId")
 	_, phyOffset, err := message.ParseOffsetMsgID(id)
@@ -146,39 +143,41 @@ func (f *txnFixture) round(span time.Duration) {
 func (f *txnFixture) delivered() []string { return f.w.pullAll(f.t, "T") }
 
 func TestATransactionIsReadOnceItIsCommitted(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	kept, dropped := f.send("kept", "K=v"), f.send("dropped", "")
-	require.Empty(t, f.delivered())
-	stored := f.b.records(message.HalfTopic)[0]
-	require.Zero(t, message.TranType(stored.SysFlag))
-	for name, want := range map[string]string{"REAL_TOPIC": "T", "REAL_QID": "0", "__transactionId__": "id-kept", "TRAN_MSG": "true", "PGROUP": "P", "K": "v"} {
-		got, _ := stored.Property(name)
-		require.Equal(t, want, got, name)
-	}
-	require.Equal(t, protocol.Success, f.end(kept, protocol.TransactionCommit, "").Code)
-	require.Equal(t, protocol.Success, f.end(dropped, protocol.TransactionRollback, "").Code)
-	require.Equal(t, []string{"kept"}, f.delivered())
-	final := f.b.records("T")[0]
-	require.Equal(t, message.TranCommit, message.TranType(final.SysFlag))
-	require.Equal(t, kept.commitLogOffset, final.PreparedTransactionOffset)
-	require.Equal(t, "id-kept", final.UniqKey())
-	require.Equal(t, stored.BornTimestampMs, final.BornTimestampMs)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		kept, dropped := f.send("kept", "K=v"), f.send("dropped", "")
+		require.Empty(t, f.delivered())
+		stored := f.b.records(message.HalfTopic)[0]
+		require.Zero(t, message.TranType(stored.SysFlag))
+		for name, want := range map[string]string{"REAL_TOPIC": "T", "REAL_QID": "0", "__transactionId__": "id-kept", "TRAN_MSG": "true", "PGROUP": "P", "K": "v"} {
+			got, _ := stored.Property(name)
+			require.Equal(t, want, got, name)
+		}
+		require.Equal(t, protocol.Success, f.end(kept, protocol.TransactionCommit, "").Code)
+		require.Equal(t, protocol.Success, f.end(dropped, protocol.TransactionRollback, "").Code)
+		require.Equal(t, []string{"kept"}, f.delivered())
+		final := f.b.records("T")[0]
+		require.Equal(t, message.TranCommit, message.TranType(final.SysFlag))
+		require.Equal(t, kept.commitLogOffset, final.PreparedTransactionOffset)
+		require.Equal(t, "id-kept", final.UniqKey())
+		require.Equal(t, stored.BornTimestampMs, final.BornTimestampMs)
 
-	require.Empty(t, f.b.records(message.OpHalfTopic))
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second)
-		return len(f.b.records(message.OpHalfTopic)) > 0
-	}, "the decisions to be stored in an op message")
-	op := f.b.records(message.OpHalfTopic)[0]
-	require.Equal(t, "0,1,", string(op.Body))
-	require.Equal(t, "d", op.Tags())
+		require.Empty(t, f.b.records(message.OpHalfTopic))
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second)
+			return len(f.b.records(message.OpHalfTopic)) > 0
+		}, "the decisions to be stored in an op message")
+		op := f.b.records(message.OpHalfTopic)[0]
+		require.Equal(t, "0,1,", string(op.Body))
+		require.Equal(t, "d", op.Tags())
 
-	f.round(time.Minute)
-	require.Equal(t, []string{"kept"}, f.delivered())
-	offset, _ := f.b.offsets.Query(message.TransConsumerGroup, message.HalfTopic, 0)
-	require.EqualValues(t, 2, offset)
-	offset, _ = f.b.offsets.Query(message.TransConsumerGroup, message.OpHalfTopic, 0)
-	require.EqualValues(t, 1, offset)
+		f.round(time.Minute)
+		require.Equal(t, []string{"kept"}, f.delivered())
+		offset, _ := f.b.offsets.Query(message.TransConsumerGroup, message.HalfTopic, 0)
+		require.EqualValues(t, 2, offset)
+		offset, _ = f.b.offsets.Query(message.TransConsumerGroup, message.OpHalfTopic, 0)
+		require.EqualValues(t, 1, offset)
+	})
 }
 
 func TestALostTransactionDoesNotDecideTheOneAtItsOffset(t *testing.T) {
@@ -201,129 +200,141 @@ func TestALostTransactionDoesNotDecideTheOneAtItsOffset(t *testing.T) {
 }
 
 func TestUnresolvedTransactionIsCheckedBack(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	f.send("m", "")
-	f.round(31 * time.Second)
-	copied, frame := f.nextCheckBack()
-	require.EqualValues(t, 1, copied.queueOffset, "the copy")
-	for name, want := range map[string]string{"topic": message.HalfTopic, "msgId": "id-m", "transactionId": "id-m",
-		"offsetMsgId": message.OffsetMsgID(f.b.storeHost, copied.commitLogOffset), "bname": "broker-a"} {
-		got, _ := frame.Field(name)
-		require.Equal(t, want, got, name)
-	}
-	require.True(t, frame.IsOneway())
-	var shown message.Message
-	require.NoError(t, message.DecodeRecord(frame.Body, &shown))
-	require.Equal(t, []any{"T", int32(0), copied.queueOffset, copied.commitLogOffset}, []any{shown.Topic, shown.QueueID, shown.QueueOffset, shown.PhyOffset})
-	checks, _ := shown.Property(message.PropTransactionChecks)
-	require.Equal(t, "1", checks)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		f.send("m", "")
+		f.round(31 * time.Second)
+		copied, frame := f.nextCheckBack()
+		require.EqualValues(t, 1, copied.queueOffset, "the copy")
+		for name, want := range map[string]string{"topic": message.HalfTopic, "msgId": "id-m", "transactionId": "id-m",
+			"offsetMsgId": message.OffsetMsgID(f.b.storeHost, copied.commitLogOffset), "bname": "broker-a"} {
+			got, _ := frame.Field(name)
+			require.Equal(t, want, got, name)
+		}
+		require.True(t, frame.IsOneway())
+		var shown message.Message
+		require.NoError(t, message.DecodeRecord(frame.Body, &shown))
+		require.Equal(t, []any{"T", int32(0), copied.queueOffset, copied.commitLogOffset}, []any{shown.Topic, shown.QueueID, shown.QueueOffset, shown.PhyOffset})
+		checks, _ := shown.Property(message.PropTransactionChecks)
+		require.Equal(t, "1", checks)
 
-	require.Equal(t, protocol.Success, f.end(copied, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
-	require.Equal(t, []string{"m"}, f.delivered())
-	f.round(31 * time.Second)
-	require.Equal(t, []string{"m"}, f.delivered())
-	require.Len(t, f.b.records(message.HalfTopic), 2, "no further check-back")
+		require.Equal(t, protocol.Success, f.end(copied, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
+		require.Equal(t, []string{"m"}, f.delivered())
+		f.round(31 * time.Second)
+		require.Equal(t, []string{"m"}, f.delivered())
+		require.Len(t, f.b.records(message.HalfTopic), 2, "no further check-back")
+	})
 }
 
 func TestNoCheckBackBeforeTheTimeout(t *testing.T) {
-	f := newTxnFixture(t, func(c *Config) { c.TransactionTimeOut = 40_000 })
-	f.send("old", "")
-	f.clock.Advance(20 * time.Second)
-	f.send("young", "")
-	f.round(21 * time.Second)
-	checked, _ := f.nextCheckBack()
-	require.Equal(t, "old", checked.body)
-	require.Len(t, f.b.records(message.HalfTopic), 3)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, func(c *Config) { c.TransactionTimeOut = 40_000 })
+		f.send("old", "")
+		f.clock.Advance(20 * time.Second)
+		f.send("young", "")
+		f.round(21 * time.Second)
+		checked, _ := f.nextCheckBack()
+		require.Equal(t, "old", checked.body)
+		require.Len(t, f.b.records(message.HalfTopic), 3)
+	})
 }
 
 func TestTransactionCheckMax(t *testing.T) {
-	f := newTxnFixture(t, func(c *Config) { c.TransactionCheckMax = 3 })
-	f.send("m", "")
-	for i := range 3 {
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, func(c *Config) { c.TransactionCheckMax = 3 })
+		f.send("m", "")
+		for i := range 3 {
+			f.round(31 * time.Second)
+			h, frame := f.nextCheckBack()
+			var shown message.Message
+			require.NoError(t, message.DecodeRecord(frame.Body, &shown))
+			checks, _ := shown.Property(message.PropTransactionChecks)
+			require.Equal(t, strconv.Itoa(i+1), checks)
+			require.Equal(t, "m", h.body)
+		}
 		f.round(31 * time.Second)
-		h, frame := f.nextCheckBack()
-		var shown message.Message
-		require.NoError(t, message.DecodeRecord(frame.Body, &shown))
-		checks, _ := shown.Property(message.PropTransactionChecks)
-		require.Equal(t, strconv.Itoa(i+1), checks)
-		require.Equal(t, "m", h.body)
-	}
-	f.round(31 * time.Second)
-	given := f.b.records(message.TransCheckMaxTimeTopic)
-	require.Len(t, given, 1)
-	require.Equal(t, "m", string(given[0].Body))
-	require.Equal(t, protocol.Success, f.w.call(protocol.ResumeCheckHalfMessage, "topic=T msgId="+given[0].MsgID, "").Code)
-	f.round(31 * time.Second)
-	again, _ := f.nextCheckBack()
-	require.Equal(t, protocol.Success, f.end(again, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
-	require.Equal(t, []string{"m"}, f.delivered())
+		given := f.b.records(message.TransCheckMaxTimeTopic)
+		require.Len(t, given, 1)
+		require.Equal(t, "m", string(given[0].Body))
+		require.Equal(t, protocol.Success, f.w.call(protocol.ResumeCheckHalfMessage, "topic=T msgId="+given[0].MsgID, "").Code)
+		f.round(31 * time.Second)
+		again, _ := f.nextCheckBack()
+		require.Equal(t, protocol.Success, f.end(again, protocol.TransactionCommit, "fromTransactionCheck=true").Code)
+		require.Equal(t, []string{"m"}, f.delivered())
+	})
 }
 
 // A half message may set its own check immunity time. The rounds store it again meanwhile; a commit names the original
 // and also resolves the copy.
 func TestCheckImmunityTime(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	original := f.send("slow", "CHECK_IMMUNITY_TIME_IN_SECONDS=500")
-	late := f.send("late", "CHECK_IMMUNITY_TIME_IN_SECONDS=500")
-	for range 2 {
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		original := f.send("slow", "CHECK_IMMUNITY_TIME_IN_SECONDS=500")
+		late := f.send("late", "CHECK_IMMUNITY_TIME_IN_SECONDS=500")
+		for range 2 {
+			f.round(31 * time.Second)
+		}
+		require.Len(t, f.b.records(message.HalfTopic), 6)
+		require.Equal(t, protocol.Success, f.end(original, protocol.TransactionCommit, "").Code)
 		f.round(31 * time.Second)
-	}
-	require.Len(t, f.b.records(message.HalfTopic), 6)
-	require.Equal(t, protocol.Success, f.end(original, protocol.TransactionCommit, "").Code)
-	f.round(31 * time.Second)
-	require.Len(t, f.b.records(message.HalfTopic), 7, "late alone")
-	for range 5 {
-		f.round(100 * time.Second)
-	}
-	rejected := f.end(late, protocol.TransactionCommit, "")
-	require.Equal(t, []any{protocol.IllegalOperation, unsetRemark}, []any{rejected.Code, rejected.Remark})
-	f.round(31 * time.Second)
-	checked, _ := f.nextCheckBack()
-	require.Equal(t, "late", checked.body)
-	require.Equal(t, protocol.Success, f.end(checked, protocol.TransactionRollback, "fromTransactionCheck=true").Code)
-	f.round(31 * time.Second)
-	require.Equal(t, []string{"slow"}, f.delivered())
+		require.Len(t, f.b.records(message.HalfTopic), 7, "late alone")
+		for range 5 {
+			f.round(100 * time.Second)
+		}
+		rejected := f.end(late, protocol.TransactionCommit, "")
+		require.Equal(t, []any{protocol.IllegalOperation, unsetRemark}, []any{rejected.Code, rejected.Remark})
+		f.round(31 * time.Second)
+		checked, _ := f.nextCheckBack()
+		require.Equal(t, "late", checked.body)
+		require.Equal(t, protocol.Success, f.end(checked, protocol.TransactionRollback, "fromTransactionCheck=true").Code)
+		f.round(31 * time.Second)
+		require.Equal(t, []string{"slow"}, f.delivered())
+	})
 }
 
 // Java stores a half message with a delay level as a delayed message and never delivers it.
 func TestADelayBeginsWithTheCommit(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	h := f.send("m", "DELAY=3")
-	require.Len(t, f.b.records(message.HalfTopic), 1)
-	f.clock.Advance(20 * time.Second)
-	require.Equal(t, protocol.Success, f.end(h, protocol.TransactionCommit, "").Code)
-	require.Empty(t, f.delivered())
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second)
-		return len(f.delivered()) > 0
-	}, "the delayed message")
-	require.Equal(t, []string{"m"}, f.delivered())
-	require.Equal(t, message.TranCommit, message.TranType(f.b.records("T")[0].SysFlag))
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		h := f.send("m", "DELAY=3")
+		require.Len(t, f.b.records(message.HalfTopic), 1)
+		f.clock.Advance(20 * time.Second)
+		require.Equal(t, protocol.Success, f.end(h, protocol.TransactionCommit, "").Code)
+		require.Empty(t, f.delivered())
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second)
+			return len(f.delivered()) > 0
+		}, "the delayed message")
+		require.Equal(t, []string{"m"}, f.delivered())
+		require.Equal(t, message.TranCommit, message.TranType(f.b.records("T")[0].SysFlag))
+	})
 }
 
 // The target queue of a delayed, scheduled or half message may have been removed by the time it is delivered.
 func TestDeliveryToARemovedQueueIsRemapped(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	f.w.makeTopic(2)
-	send := func(body, more string) *protocol.Command {
-		t.Helper()
-		resp := f.w.call(protocol.SendMessage, sendFields("T", "queueId=1 "+more), body)
-		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-		return resp
-	}
-	send("delayed", "properties="+props("DELAY=3"))
-	send("timed", "properties="+props("TIMER_DELAY_SEC=10"))
-	resp := send("half", fmt.Sprintf("sysFlag=4 bornTimestamp=%d properties=%s", f.clock.Now().UnixMilli(), props("TRAN_MSG=true PGROUP=P UNIQ_KEY=id-half")))
-	id, _ := resp.Field("msgId")
-	_, phyOffset, err := message.ParseOffsetMsgID(id)
-	require.NoError(t, err)
-	f.w.makeTopic(1)
-	require.Equal(t, protocol.Success, f.end(half{"half", number(t, resp, "queueOffset"), phyOffset}, protocol.TransactionCommit, "").Code)
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second)
-		f.beat()
-		return len(f.delivered()) == 3
-	}, "all three in the queue that is left")
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		f.w.makeTopic(2)
+		send := func(body, more string) *protocol.Command {
+			t.Helper()
+			resp := f.w.call(protocol.SendMessage, sendFields("T", "queueId=1 "+more), body)
+			require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+			return resp
+		}
+		send("delayed", "properties="+props("DELAY=3"))
+		send("timed", "properties="+props("TIMER_DELAY_SEC=10"))
+		resp := send("half", fmt.Sprintf("sysFlag=4 bornTimestamp=%d properties=%s", f.clock.Now().UnixMilli(), props("TRAN_MSG=true PGROUP=P UNIQ_KEY=id-half")))
+		id, _ := resp.Field("msgId")
+		_, phyOffset, err := message.ParseOffsetMsgID(id)
+		require.NoError(t, err)
+		f.w.makeTopic(1)
+		require.Equal(t, protocol.Success, f.end(half{"half", number(t, resp, "queueOffset"), phyOffset}, protocol.TransactionCommit, "").Code)
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second)
+			f.beat()
+			return len(f.delivered()) == 3
+		}, "all three in the queue that is left")
+	})
 }
 
 func TestInvalidEndTransactionRequests(t *testing.T) {
@@ -365,30 +376,34 @@ func TestInvalidEndTransactionRequests(t *testing.T) {
 
 // Two applications share a producer group, and neither knows the other's transactions.
 func TestCheckBackPrefersTheSender(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	own, other := f.w, dial(t, f.b, "10911")
-	for range 8 {
-		f.send("m", "")
-	}
-	f.w = other
-	f.beat()
-	f.w = own
-	f.round(31 * time.Second)
-	for range 8 {
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		own, other := f.w, dial(t, f.b, "10911")
+		for range 8 {
+			f.send("m", "")
+		}
+		f.w = other
+		f.beat()
+		f.w = own
+		f.round(31 * time.Second)
+		for range 8 {
+			f.nextCheckBack()
+		}
+		own.Close()
+		testkit.Eventually(t, func() bool { return len(f.b.clients.Producers.Channels("P")) == 1 }, "the sender to be gone")
+		f.w = other
+		f.round(31 * time.Second)
 		f.nextCheckBack()
-	}
-	own.Close()
-	testkit.Eventually(t, func() bool { return len(f.b.clients.Producers.Channels("P")) == 1 }, "the sender to be gone")
-	f.w = other
-	f.round(31 * time.Second)
-	f.nextCheckBack()
+	})
 }
 
 // After any power loss, a committed message is eventually delivered, and a rolled-back one never is.
 func TestTransactionsSurvivePowerLosses(t *testing.T) {
 	t.Parallel()
 	for seed := int64(1); seed <= 20; seed += int64(testkit.Sparse(10)) {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { powerLosses(t, seed) })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) { powerLosses(t, seed) })
+		})
 	}
 }
 
@@ -470,35 +485,37 @@ func TestATransactionIsDecidedOnce(t *testing.T) {
 			{rollback, commit, false, nil}, {commit, rollback, true, []string{"m"}},
 		} {
 			t.Run(fmt.Sprint(restart, c), func(t *testing.T) {
-				f := newTxnFixture(t, nil)
-				original := f.send("m", "")
-				f.round(31 * time.Second)
-				one, _ := f.nextCheckBack()
-				f.round(31 * time.Second)
-				copied, _ := f.nextCheckBack()
-				deciding := []half{original, one, copied}
-				if c.asked {
-					slices.Reverse(deciding)
-				}
-				require.Equal(t, protocol.Success, f.end(deciding[0], c.first, "fromTransactionCheck=true").Code)
-				if restart != "" {
-					testkit.Eventually(t, func() bool {
-						f.clock.Advance(time.Second)
-						return len(f.b.records(message.OpHalfTopic)) > 0
-					}, "the decision to be stored in an op message")
-					f.w.Close()
-					if restart == "killed" {
-						f.disk = f.disk.Clone()
+				withVirtualTime(t, func(t *testing.T) {
+					f := newTxnFixture(t, nil)
+					original := f.send("m", "")
+					f.round(31 * time.Second)
+					one, _ := f.nextCheckBack()
+					f.round(31 * time.Second)
+					copied, _ := f.nextCheckBack()
+					deciding := []half{original, one, copied}
+					if c.asked {
+						slices.Reverse(deciding)
 					}
-					require.NoError(t, f.b.stop())
-					f.start()
-				}
-				for _, h := range deciding {
-					require.Equal(t, protocol.Success, f.end(h, c.later, "").Code, "as in Java")
-				}
-				f.round(31 * time.Second)
-				require.Equal(t, c.want, f.delivered())
-				require.Len(t, f.b.records(message.HalfTopic), 3, "no further check-back")
+					require.Equal(t, protocol.Success, f.end(deciding[0], c.first, "fromTransactionCheck=true").Code)
+					if restart != "" {
+						testkit.Eventually(t, func() bool {
+							f.clock.Advance(time.Second)
+							return len(f.b.records(message.OpHalfTopic)) > 0
+						}, "the decision to be stored in an op message")
+						f.w.Close()
+						if restart == "killed" {
+							f.disk = f.disk.Clone()
+						}
+						require.NoError(t, f.b.stop())
+						f.start()
+					}
+					for _, h := range deciding {
+						require.Equal(t, protocol.Success, f.end(h, c.later, "").Code, "as in Java")
+					}
+					f.round(31 * time.Second)
+					require.Equal(t, c.want, f.delivered())
+					require.Len(t, f.b.records(message.HalfTopic), 3, "no further check-back")
+				})
 			})
 		}
 	}

@@ -45,42 +45,46 @@ func TestFullHalfMessageIsCheckedAndCommitted(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string]string{"plain": "", "timed": "TIMER_DELAY_SEC=1"} {
 		t.Run(name, func(t *testing.T) {
-			f := newTxnFixture(t, nil)
-			value, _ := sendLongest(t, f.w.call, fmt.Sprint("sysFlag=4 bornTimestamp=", f.clock.Now().UnixMilli()), "TRAN_MSG=true PGROUP=P UNIQ_KEY=A "+more)
-			f.send("later", "")
-			var full half
-			for range 2 {
-				f.round(checkIntervalMs * time.Millisecond)
-				full, _ = f.nextCheckBack()
-				later, _ := f.nextCheckBack()
-				require.Equal(t, []string{"full", "later"}, []string{full.body, later.body})
-			}
-			require.Equal(t, protocol.Success, f.end(full, protocol.TransactionCommit, "fromTransactionCheck=true msgId=A").Code)
-			(&timerFixture{t: t, clock: f.clock.FakeClock, b: f.b}).expect("full")
-			requireLong(t, &f.b.records("T")[0], value)
+			withVirtualTime(t, func(t *testing.T) {
+				f := newTxnFixture(t, nil)
+				value, _ := sendLongest(t, f.w.call, fmt.Sprint("sysFlag=4 bornTimestamp=", f.clock.Now().UnixMilli()), "TRAN_MSG=true PGROUP=P UNIQ_KEY=A "+more)
+				f.send("later", "")
+				var full half
+				for range 2 {
+					f.round(checkIntervalMs * time.Millisecond)
+					full, _ = f.nextCheckBack()
+					later, _ := f.nextCheckBack()
+					require.Equal(t, []string{"full", "later"}, []string{full.body, later.body})
+				}
+				require.Equal(t, protocol.Success, f.end(full, protocol.TransactionCommit, "fromTransactionCheck=true msgId=A").Code)
+				(&timerFixture{t: t, clock: f.clock.steppedClock, b: f.b}).expect("full")
+				requireLong(t, &f.b.records("T")[0], value)
+			})
 		})
 	}
 }
 
 // No Broker stores a half message without trimmable properties, but the check-back round must not depend on that.
 func TestHalfMessageWithoutRoomBlocksNoRound(t *testing.T) {
-	f := newTxnFixture(t, nil)
-	text := props("TRAN_MSG=true PGROUP=P UNIQ_KEY=A REAL_TOPIC=T REAL_QID=0") + "long\x01"
-	_, err := f.b.store.Put(&message.Message{
-		Topic: message.HalfTopic, Body: []byte("full"), BornTimestampMs: f.clock.Now().UnixMilli(), BornHost: f.b.storeHost, StoreHost: f.b.storeHost,
-		Properties: text + strings.Repeat("v", message.MaxPropertiesBytes-len(text)),
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTxnFixture(t, nil)
+		text := props("TRAN_MSG=true PGROUP=P UNIQ_KEY=A REAL_TOPIC=T REAL_QID=0") + "long\x01"
+		_, err := f.b.store.Put(&message.Message{
+			Topic: message.HalfTopic, Body: []byte("full"), BornTimestampMs: f.clock.Now().UnixMilli(), BornHost: f.b.storeHost, StoreHost: f.b.storeHost,
+			Properties: text + strings.Repeat("v", message.MaxPropertiesBytes-len(text)),
+		})
+		require.NoError(t, err)
+		f.send("later", "")
+		f.round(checkIntervalMs * time.Millisecond)
+		full, _ := f.nextCheckBack()
+		later, _ := f.nextCheckBack()
+		require.Equal(t, []string{"full", "later"}, []string{full.body, later.body})
+		abandoned := f.b.records(message.TransCheckMaxTimeTopic)
+		require.Len(t, abandoned, 1)
+		require.Equal(t, protocol.Success, f.w.call(protocol.ResumeCheckHalfMessage, "msgId="+abandoned[0].MsgID, "").Code)
+		require.Equal(t, protocol.Success, f.end(full, protocol.TransactionCommit, "fromTransactionCheck=true msgId=A").Code)
+		require.Equal(t, []string{"full"}, f.delivered())
 	})
-	require.NoError(t, err)
-	f.send("later", "")
-	f.round(checkIntervalMs * time.Millisecond)
-	full, _ := f.nextCheckBack()
-	later, _ := f.nextCheckBack()
-	require.Equal(t, []string{"full", "later"}, []string{full.body, later.body})
-	abandoned := f.b.records(message.TransCheckMaxTimeTopic)
-	require.Len(t, abandoned, 1)
-	require.Equal(t, protocol.Success, f.w.call(protocol.ResumeCheckHalfMessage, "msgId="+abandoned[0].MsgID, "").Code)
-	require.Equal(t, protocol.Success, f.end(full, protocol.TransactionCommit, "fromTransactionCheck=true msgId=A").Code)
-	require.Equal(t, []string{"full"}, f.delivered())
 }
 
 func TestFullDelayedMessageIsDelivered(t *testing.T) {
@@ -95,25 +99,28 @@ func TestFullDelayedMessageIsDelivered(t *testing.T) {
 		"checksum": {"TIMER_DELAY_SEC=1", func(c *Config) { c.EnabledAppendPropCRC = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newTimerFixture(t, c.change)
-			value, _ := sendLongest(t, f.w.call, "", "UNIQ_KEY=A "+c.pairs)
-			f.expect("full")
-			requireLong(t, &f.b.records("T")[0], value)
+			withVirtualTime(t, func(t *testing.T) {
+				f := newTimerFixture(t, c.change)
+				value, _ := sendLongest(t, f.w.call, "", "UNIQ_KEY=A "+c.pairs)
+				f.expect("full")
+				requireLong(t, &f.b.records("T")[0], value)
+			})
 		})
 	}
 }
 
 func TestWaitingMessagesSurviveStricterSettings(t *testing.T) {
-	t.Parallel()
-	f := newTimerFixture(t, nil)
-	large := strings.Repeat("x", 200_000)
-	f.sent("first", "DELAY=2")
-	require.Equal(t, protocol.Success, f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=2")), large).Code)
-	value, _ := sendLongest(t, f.w.call, "", "UNIQ_KEY=A DELAY=2")
-	f.cfg = func(c *Config) { c.MaxMessageSize, c.EnabledAppendPropCRC = 1000, true }
-	f.restart()
-	f.expect("first", large, "full")
-	requireLong(t, &f.b.records("T")[2], value)
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTimerFixture(t, nil)
+		large := strings.Repeat("x", 200_000)
+		f.sent("first", "DELAY=2")
+		require.Equal(t, protocol.Success, f.w.call(protocol.SendMessage, sendFields("T", "properties="+props("DELAY=2")), large).Code)
+		value, _ := sendLongest(t, f.w.call, "", "UNIQ_KEY=A DELAY=2")
+		f.cfg = func(c *Config) { c.MaxMessageSize, c.EnabledAppendPropCRC = 1000, true }
+		f.restart()
+		f.expect("first", large, "full")
+		requireLong(t, &f.b.records("T")[2], value)
+	})
 }
 
 func TestFullMessageIsSentBack(t *testing.T) {
@@ -173,23 +180,25 @@ func TestFullMessageIsPoppedAgain(t *testing.T) {
 		{"batch item", func(m *popModel) string { return sendFullBatchItem(m.mustCall) }, message.PopRetryTopic("T", "G")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := newPopModel(t, 1, nil)
-			value := c.send(m)
-			m.mustCall(protocol.SendMessage, sendFields("T", ""), "later")
-			for attempt := range int32(3) {
-				body := m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000"), "").Body
-				require.Equal(t, []string{"full", "later"}, bodiesOf(t, body))
-				var first message.Message
-				require.NoError(t, message.DecodeRecord(body, &first))
-				requireLong(t, &first, value)
-				require.Equal(t, attempt, first.ReconsumeTimes)
-				if attempt > 0 {
-					_, hasReceipt := first.Property(message.PropPopCK)
-					require.Equal(t, []any{c.wantTopic, c.wantTopic == "T"}, []any{first.Topic, hasReceipt})
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, 1, nil)
+				value := c.send(m)
+				m.mustCall(protocol.SendMessage, sendFields("T", ""), "later")
+				for attempt := range int32(3) {
+					body := m.mustCall(protocol.PopMessage, popFields("T", "invisibleTime=2000"), "").Body
+					require.Equal(t, []string{"full", "later"}, bodiesOf(t, body))
+					var first message.Message
+					require.NoError(t, message.DecodeRecord(body, &first))
+					requireLong(t, &first, value)
+					require.Equal(t, attempt, first.ReconsumeTimes)
+					if attempt > 0 {
+						_, hasReceipt := first.Property(message.PropPopCK)
+						require.Equal(t, []any{c.wantTopic, c.wantTopic == "T"}, []any{first.Topic, hasReceipt})
+					}
+					m.pass(2 * time.Second)
+					m.pass(popLate)
 				}
-				m.pass(2 * time.Second)
-				m.pass(popLate)
-			}
+			})
 		})
 	}
 }

@@ -5,7 +5,6 @@ package broker
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -42,10 +41,8 @@ func (f expiring) pass(hours int) {
 		require.Equal(f.t, protocol.Success, f.w.call(protocol.SendMessage, sendFields("Other", ""), strings.Repeat("x", 3000)).Code)
 	}
 	for range 2 * hours {
-		synctest.Wait()
 		f.clock.Advance(time.Hour / 2)
 	}
-	synctest.Wait()
 }
 
 func (f expiring) diagnostics() string {
@@ -145,12 +142,10 @@ func TestWaitingMessagesThatAFullDiskHasDeletedAreReported(t *testing.T) {
 		f.disk.SetCapacity(f.disk.Used() * 100 / 88)
 		for range 3 {
 			f.clock.Advance(time.Minute)
-			synctest.Wait()
 		}
 		f.disk.SetCapacity(0)
 		require.Contains(t, f.diagnostics(), `\"scheduledDeleted\":true`, "before the message is due")
 		f.clock.Advance(time.Minute) // the Broker notices the free space
-		synctest.Wait()
 		f.pass(2)
 		require.EqualValues(t, 2, discardCounts(f.b.Broker)["//undeliverable"])
 	})
