@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -44,37 +45,39 @@ func (d *descriptor) Close() error {
 
 // Consume queue files are opened on demand, up to maxOpenQueueFiles, and closed when idle.
 func TestQueueFilesAreOpenWhileTheyAreUsed(t *testing.T) {
-	const queues, limit = 40, 5
-	disk, cfg := descriptors{vfs.NewMem(), new(atomic.Int64)}, smallConfig("/store")
-	cfg.MaxOpenQueueFiles = limit
-	s := newStore(t, disk, cfg)
-	for range 2 {
-		for id := range int32(queues) {
-			mustPut(t, s, newMessage("T", id, fmt.Sprint(id)))
-			require.NoError(t, s.dispatchAll())
-			require.LessOrEqual(t, disk.open.Load(), int64(limit))
+	synctest.Test(t, func(t *testing.T) {
+		const queues, limit = 40, 5
+		disk, cfg := descriptors{vfs.NewMem(), new(atomic.Int64)}, smallConfig("/store")
+		cfg.MaxOpenQueueFiles = limit
+		s := newStore(t, disk, cfg)
+		for range 2 {
+			for id := range int32(queues) {
+				mustPut(t, s, newMessage("T", id, fmt.Sprint(id)))
+				require.NoError(t, s.dispatchAll())
+				require.LessOrEqual(t, disk.open.Load(), int64(limit))
+			}
 		}
-	}
-	require.NoError(t, s.Close())
-	require.Zero(t, disk.open.Load())
+		require.NoError(t, s.Close())
+		require.Zero(t, disk.open.Load())
 
-	deps := newDeps(disk)
-	clock := deps.Clock.(*clockwork.FakeClock)
-	s, err := Open(cfg, deps)
-	require.NoError(t, err)
-	require.Zero(t, disk.open.Load(), "a start opens none")
-	for id := range int32(queues) {
-		require.Len(t, readAll(t, s, "T", id), 2)
-		require.Equal(t, min(int64(id)+1, limit), disk.open.Load())
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
-	testkit.Eventually(t, func() bool {
-		clock.Advance(time.Duration(cfg.FlushConsumeQueueThoroughInterval) * time.Millisecond)
-		return disk.open.Load() == 0
-	}, "unused files to be closed")
-	cancel()
-	require.NoError(t, <-ended)
-	require.NoError(t, s.Close())
+		deps := newDeps(disk)
+		clock := deps.Clock.(*clockwork.FakeClock)
+		s, err := Open(cfg, deps)
+		require.NoError(t, err)
+		require.Zero(t, disk.open.Load(), "a start opens none")
+		for id := range int32(queues) {
+			require.Len(t, readAll(t, s, "T", id), 2)
+			require.Equal(t, min(int64(id)+1, limit), disk.open.Load())
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- s.Run(ctx) }()
+		testkit.Eventually(t, func() bool {
+			clock.Advance(time.Duration(cfg.FlushConsumeQueueThoroughInterval) * time.Millisecond)
+			return disk.open.Load() == 0
+		}, "unused files to be closed")
+		cancel()
+		require.NoError(t, <-ended)
+		require.NoError(t, s.Close())
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -268,28 +269,30 @@ func TestDiskRatios(t *testing.T) {
 
 // The running store frees space on a full disk and accepts messages again.
 func TestRetentionFreesAFullDisk(t *testing.T) {
-	disk := vfs.NewMem()
-	cfg := retentionConfig("/store")
-	cfg.DeleteFileBatchMax = 1
-	r := newRetained(t, disk, cfg)
-	r.fill(t, 10)
-	disk.SetCapacity(disk.Used() * 100 / 95)
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- r.Run(ctx) }()
-	advanceUntil := func(what string, cond func() bool) {
-		testkit.Eventually(t, func() bool {
-			r.clock.Advance(time.Second)
-			return cond()
-		}, what)
-	}
-	advanceUntil("the store to reject messages", func() bool { return r.Writeable() != nil })
-	advanceUntil("the store to accept messages again", func() bool { return r.Writeable() == nil })
-	require.Less(t, len(r.log.segments()), 10)
-	r.requireTail(t)
-	cancel()
-	require.NoError(t, <-ended)
-	require.NoError(t, r.Close())
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		cfg := retentionConfig("/store")
+		cfg.DeleteFileBatchMax = 1
+		r := newRetained(t, disk, cfg)
+		r.fill(t, 10)
+		disk.SetCapacity(disk.Used() * 100 / 95)
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- r.Run(ctx) }()
+		advanceUntil := func(what string, cond func() bool) {
+			testkit.Eventually(t, func() bool {
+				r.clock.Advance(time.Second)
+				return cond()
+			}, what)
+		}
+		advanceUntil("the store to reject messages", func() bool { return r.Writeable() != nil })
+		advanceUntil("the store to accept messages again", func() bool { return r.Writeable() == nil })
+		require.Less(t, len(r.log.segments()), 10)
+		r.requireTail(t)
+		cancel()
+		require.NoError(t, <-ended)
+		require.NoError(t, r.Close())
+	})
 }
 
 // On the real disk a segment's age is its modification time. A reader can still use a deleted segment that it has

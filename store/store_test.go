@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -223,23 +224,25 @@ func TestQueuesDoNotRetainTheRequest(t *testing.T) {
 
 // With SYNC_FLUSH the commit log is fsynced promptly even if no producer waits for it.
 func TestSyncFlushWithoutAWait(t *testing.T) {
-	cfg, deps := smallConfig("/store"), newDeps(vfs.NewMem())
-	cfg.FlushDiskType, cfg.FlushCommitLogThoroughInterval, cfg.FlushIntervalConsumeQueue = SyncFlush, 1<<30, 1<<30
-	clock := clockwork.NewFakeClock()
-	deps.Clock = clock
-	s, err := Open(cfg, deps)
-	require.NoError(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	end := mustPut(t, s, newMessage("T", 0, "not awaited")).EndOffset
-	testkit.Eventually(t, func() bool {
-		clock.Advance(ms(cfg.FlushIntervalCommitLog))
-		return s.Marks().Flushed == end
-	}, "the log is synced")
-	cancel()
-	require.NoError(t, <-done)
-	require.NoError(t, s.Close())
+	synctest.Test(t, func(t *testing.T) {
+		cfg, deps := smallConfig("/store"), newDeps(vfs.NewMem())
+		cfg.FlushDiskType, cfg.FlushCommitLogThoroughInterval, cfg.FlushIntervalConsumeQueue = SyncFlush, 1<<30, 1<<30
+		clock := clockwork.NewFakeClock()
+		deps.Clock = clock
+		s, err := Open(cfg, deps)
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- s.Run(ctx) }()
+		end := mustPut(t, s, newMessage("T", 0, "not awaited")).EndOffset
+		testkit.Eventually(t, func() bool {
+			clock.Advance(ms(cfg.FlushIntervalCommitLog))
+			return s.Marks().Flushed == end
+		}, "the log is synced")
+		cancel()
+		require.NoError(t, <-done)
+		require.NoError(t, s.Close())
+	})
 }
 
 func TestAtTail(t *testing.T) {

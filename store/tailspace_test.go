@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -81,47 +82,49 @@ func TestTailSpace(t *testing.T) {
 
 // The dispatcher lingers in proportion to the dirty queues, unless they have enough entries.
 func TestDispatcherLinger(t *testing.T) {
-	cfg := smallConfig("/store")
-	cfg.CommitLogFileSize, cfg.QueueTailMaxUnits = 1<<20, 1<<20
-	clock := clockwork.NewFakeClock()
-	deps := newDeps(vfs.NewMem())
-	deps.Clock = clock
-	s, err := Open(cfg, deps)
-	require.NoError(t, err)
-	ctx := context.Background()
-	countTimers := func() (timers int) {
-		ended := make(chan bool)
-		go func() {
-			s.linger(ctx)
-			close(ended)
-		}()
-		for {
-			if !tick(t, clock, ended) {
-				return timers
+	synctest.Test(t, func(t *testing.T) {
+		cfg := smallConfig("/store")
+		cfg.CommitLogFileSize, cfg.QueueTailMaxUnits = 1<<20, 1<<20
+		clock := clockwork.NewFakeClock()
+		deps := newDeps(vfs.NewMem())
+		deps.Clock = clock
+		s, err := Open(cfg, deps)
+		require.NoError(t, err)
+		ctx := context.Background()
+		countTimers := func() (timers int) {
+			ended := make(chan bool)
+			go func() {
+				s.linger(ctx)
+				close(ended)
+			}()
+			for {
+				if !tick(t, clock, ended) {
+					return timers
+				}
+				timers++
 			}
-			timers++
 		}
-	}
-	mustPut(t, s, newMessage("T", 0, "a"))
-	mustPut(t, s, newMessage("T", 1, "b"))
-	require.Equal(t, 1, countTimers())
-	for id := range int32(200) {
-		mustPut(t, s, newMessage("T", id, "c"))
-	}
-	require.Equal(t, int(200*lingerPerQueue/dispatchLinger), countTimers())
-	for range 200 * lingerEntries {
-		mustPut(t, s, newMessage("T", 0, "d"))
-	}
-	require.Equal(t, 1, countTimers())
-	s.log.mu.Lock()
-	dirty := s.dirty
-	s.dirty = make([]*queue, 100_000)
-	s.log.mu.Unlock()
-	require.Equal(t, int(maxDispatchLinger/dispatchLinger), countTimers())
-	s.dirty = dirty
-	s.urgent <- struct{}{}
-	s.linger(ctx) // returns immediately
-	require.NoError(t, s.Close())
+		mustPut(t, s, newMessage("T", 0, "a"))
+		mustPut(t, s, newMessage("T", 1, "b"))
+		require.Equal(t, 1, countTimers())
+		for id := range int32(200) {
+			mustPut(t, s, newMessage("T", id, "c"))
+		}
+		require.Equal(t, int(200*lingerPerQueue/dispatchLinger), countTimers())
+		for range 200 * lingerEntries {
+			mustPut(t, s, newMessage("T", 0, "d"))
+		}
+		require.Equal(t, 1, countTimers())
+		s.log.mu.Lock()
+		dirty := s.dirty
+		s.dirty = make([]*queue, 100_000)
+		s.log.mu.Unlock()
+		require.Equal(t, int(maxDispatchLinger/dispatchLinger), countTimers())
+		s.dirty = dirty
+		s.urgent <- struct{}{}
+		s.linger(ctx) // returns immediately
+		require.NoError(t, s.Close())
+	})
 }
 
 // tick fires the next timer, or returns false if ended is closed first.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -53,27 +54,29 @@ func (c *counts) put(name string, n int) {
 }
 
 func TestRunSavesPeriodicallyAndAtShutdown(t *testing.T) {
-	clock, disk := newClock(), vfs.NewMem()
-	often, seldom := openCounts(file(disk, "often.json")), openCounts(file(disk, "seldom.json"))
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() {
-		done <- Run(ctx, clock, zerolog.Nop(), Job{"often", 5 * time.Second, often.Save}, Job{"seldom", 10 * time.Second, seldom.Save})
-	}()
-	often.put("a", 1)
-	seldom.put("b", 7)
-	require.NoError(t, clock.BlockUntilContext(ctx, 1))
-	clock.Advance(5 * time.Second)
-	testkit.Eventually(t, func() bool { return !often.Dirty() }, "the first table is saved after 5 s")
-	require.True(t, seldom.Dirty())
-	require.NoError(t, clock.BlockUntilContext(ctx, 1))
-	clock.Advance(5 * time.Second)
-	testkit.Eventually(t, func() bool { return !seldom.Dirty() }, "the second table is saved after 10 s")
-	often.put("a", 2)
-	cancel()
-	require.NoError(t, <-done)
-	again := openCounts(file(disk, "often.json"))
-	require.NoError(t, again.Load())
-	require.Equal(t, map[string]int{"a": 2}, again.numbers)
-	require.Equal(t, "{\n\t\"dataVersion\":{\n\t\t\"counter\":0,\n\t\t\"stateVersion\":0,\n\t\t\"timestamp\":0\n\t},\n\t\"numbers\":{\n\t\t\"b\":7\n\t}\n}", mustRead(t, disk, "seldom.json"))
+	synctest.Test(t, func(t *testing.T) {
+		clock, disk := newClock(), vfs.NewMem()
+		often, seldom := openCounts(file(disk, "often.json")), openCounts(file(disk, "seldom.json"))
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error, 1)
+		go func() {
+			done <- Run(ctx, clock, zerolog.Nop(), Job{"often", 5 * time.Second, often.Save}, Job{"seldom", 10 * time.Second, seldom.Save})
+		}()
+		often.put("a", 1)
+		seldom.put("b", 7)
+		synctest.Wait()
+		clock.Advance(5 * time.Second)
+		testkit.Eventually(t, func() bool { return !often.Dirty() }, "the first table is saved after 5 s")
+		require.True(t, seldom.Dirty())
+		synctest.Wait()
+		clock.Advance(5 * time.Second)
+		testkit.Eventually(t, func() bool { return !seldom.Dirty() }, "the second table is saved after 10 s")
+		often.put("a", 2)
+		cancel()
+		require.NoError(t, <-done)
+		again := openCounts(file(disk, "often.json"))
+		require.NoError(t, again.Load())
+		require.Equal(t, map[string]int{"a": 2}, again.numbers)
+		require.Equal(t, "{\n\t\"dataVersion\":{\n\t\t\"counter\":0,\n\t\t\"stateVersion\":0,\n\t\t\"timestamp\":0\n\t},\n\t\"numbers\":{\n\t\t\"b\":7\n\t}\n}", mustRead(t, disk, "seldom.json"))
+	})
 }

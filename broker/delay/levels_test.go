@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -169,22 +170,27 @@ func (f *fixture) committedOffset(level int32) int64 {
 }
 
 func TestMessagesAreDeliveredWhenDueAndInOrder(t *testing.T) {
-	f := newLevels(t)
-	f.run()
-	f.send(2, "a", 5*time.Second)
-	f.send(1, "b", time.Second)
-	require.NoError(t, f.clock.BlockUntilContext(t.Context(), 2))
-	f.clock.Advance(999 * time.Millisecond)
-	require.Empty(t, f.log.got())
-	f.send(1, "c", time.Second)
-	f.clock.Advance(time.Millisecond)
-	f.expect("b T/2")
-	require.NoError(t, f.clock.BlockUntilContext(t.Context(), 2))
-	f.clock.Advance(time.Second)
-	f.expect("b T/2", "c T/2")
-	f.clock.Advance(3 * time.Second)
-	f.expect("b T/2", "c T/2", "a T/2")
-	testkit.Eventually(t, func() bool { return f.committedOffset(1) == 2 && f.committedOffset(2) == 1 }, "progress")
+	synctest.Test(t, func(t *testing.T) {
+		f := newLevels(t)
+		f.run()
+		f.send(2, "a", 5*time.Second)
+		f.send(1, "b", time.Second)
+		synctest.Wait()
+		f.clock.Advance(999 * time.Millisecond)
+		synctest.Wait()
+		require.Empty(t, f.log.got())
+		f.send(1, "c", time.Second)
+		synctest.Wait()
+		f.clock.Advance(time.Millisecond)
+		f.expect("b T/2")
+		synctest.Wait()
+		f.clock.Advance(time.Second)
+		f.expect("b T/2", "c T/2")
+		synctest.Wait()
+		f.clock.Advance(3 * time.Second)
+		f.expect("b T/2", "c T/2", "a T/2")
+		testkit.Eventually(t, func() bool { return f.committedOffset(1) == 2 && f.committedOffset(2) == 1 }, "progress")
+	})
 }
 
 // deliverAt sets the clock to the given time after the start, runs level 2 (5 s) once, and returns all deliveries.
@@ -303,29 +309,32 @@ func TestSavedOffsetOfDeletedQueueIsReset(t *testing.T) {
 }
 
 func TestFailedPutIsRetriedWithBackoff(t *testing.T) {
-	f := newLevels(t)
-	f.log.putError = errors.New("disk full")
-	f.send(1, "a", 0)
-	f.send(1, "b", 0)
-	f.run()
-	wait := minBackoff
-	for i := 1; i <= 10; i++ {
-		testkit.Eventually(t, func() bool {
-			f.log.mu.Lock()
-			defer f.log.mu.Unlock()
-			return f.log.puts == i
-		}, "the put is retried")
-		require.NoError(t, f.clock.BlockUntilContext(t.Context(), 1))
-		require.Zero(t, f.committedOffset(1), "no progress")
-		if i == 10 {
-			f.log.mu.Lock()
-			f.log.putError = nil
-			f.log.mu.Unlock()
+	synctest.Test(t, func(t *testing.T) {
+		f := newLevels(t)
+		f.log.putError = errors.New("disk full")
+		f.send(1, "a", 0)
+		f.send(1, "b", 0)
+		f.run()
+		wait := minBackoff
+		for i := 1; i <= 10; i++ {
+			testkit.Eventually(t, func() bool {
+				f.log.mu.Lock()
+				defer f.log.mu.Unlock()
+				return f.log.puts == i
+			}, "the put is retried")
+			require.NoError(t, f.clock.BlockUntilContext(t.Context(), 1))
+			require.Zero(t, f.committedOffset(1), "no progress")
+			if i == 10 {
+				f.log.mu.Lock()
+				f.log.putError = nil
+				f.log.mu.Unlock()
+			}
+			synctest.Wait()
+			f.clock.Advance(wait)
+			wait = min(2*wait, maxBackoff)
 		}
-		f.clock.Advance(wait)
-		wait = min(2*wait, maxBackoff)
-	}
-	f.expect("a T/2", "b T/2")
+		f.expect("a T/2", "b T/2")
+	})
 }
 
 func TestUndeliverableMessagesDoNotBlockTheLevel(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -57,23 +58,26 @@ func (m *testMaster) dialAsJava(t *testing.T) javaPeer {
 }
 
 func TestAJavaSlaveGetsChunksOfOneEpochEach(t *testing.T) {
-	m := newControlledMaster(t, []Epoch{{Number: 1}, {Number: 3, StartOffset: 2}, {Number: 4, StartOffset: 6}})
-	s := m.dialAsJava(t)
-	s.send("00000001 0000 0000 0000000000000002")
-	s.expect("00000001 00000024 0000000000000006 00000004  00000001 0000000000000000 00000003 0000000000000002 00000004 0000000000000006")
-	s.send("00000001 0000 0000 0000000000000002") // Java repeats its handshake if the response is late
-	s.send("00000002 0000000000000000")
-	s.expect("00000002 00000002 0000000000000000 00000001 0000000000000000 0000000000000004 6161")
-	s.expect("00000002 00000004 0000000000000002 00000003 0000000000000002 0000000000000004 62626363")
-	s.send("00000002 0000000000000006")
-	testkit.Eventually(t, func() bool { return m.Has(2, 1) == 6 }, "the report counts")
+	synctest.Test(t, func(t *testing.T) {
+		m := newControlledMaster(t, []Epoch{{Number: 1}, {Number: 3, StartOffset: 2}, {Number: 4, StartOffset: 6}})
+		s := m.dialAsJava(t)
+		s.send("00000001 0000 0000 0000000000000002")
+		s.expect("00000001 00000024 0000000000000006 00000004  00000001 0000000000000000 00000003 0000000000000002 00000004 0000000000000006")
+		s.send("00000001 0000 0000 0000000000000002") // Java repeats its handshake if the response is late
+		s.send("00000002 0000000000000000")
+		s.expect("00000002 00000002 0000000000000000 00000001 0000000000000000 0000000000000004 6161")
+		s.expect("00000002 00000004 0000000000000002 00000003 0000000000000002 0000000000000004 62626363")
+		s.send("00000002 0000000000000006")
+		testkit.Eventually(t, func() bool { return m.Has(2, 1) == 6 }, "the report counts")
 
-	require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the heartbeat timer and the idle timer
-	m.clock.Advance(electedIdleTimeout)                           // shorter than a Java slave may be silent
-	s.expect("00000002 00000000 0000000000000006 00000003 0000000000000002 0000000000000004")
-	m.log.append("d")
-	m.Appended()
-	s.expect("00000002 00000001 0000000000000006 00000004 0000000000000006 0000000000000004 64")
+		require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the heartbeat timer and the idle timer
+		synctest.Wait()
+		m.clock.Advance(electedIdleTimeout) // shorter than a Java slave may be silent
+		s.expect("00000002 00000000 0000000000000006 00000003 0000000000000002 0000000000000004")
+		m.log.append("d")
+		m.Appended()
+		s.expect("00000002 00000001 0000000000000006 00000004 0000000000000006 0000000000000004 64")
+	})
 }
 
 // A Java slave records only the first of the epochs that start at one offset.

@@ -115,36 +115,41 @@ func (s *fakeSlave) read() (phyOffset int64, text string) {
 }
 
 func TestASlaveGetsTheLogAndWhatFollows(t *testing.T) {
-	m := newMaster(t, &memoryLog{base: 100, bytes: []byte("old ")})
-	require.Equal(t, int64(-1), m.Copied(1))
-	s := m.connect(t, 0)
-	at, text := s.read()
-	require.Equal(t, int64(100), at, "an empty slave gets the whole log")
-	require.Equal(t, "old ", text)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMaster(t, &memoryLog{base: 100, bytes: []byte("old ")})
+		require.Equal(t, int64(-1), m.Copied(1))
+		s := m.connect(t, 0)
+		at, text := s.read()
+		require.Equal(t, int64(100), at, "an empty slave gets the whole log")
+		require.Equal(t, "old ", text)
 
-	m.log.append("new")
-	m.Appended()
-	require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the idle timer and the batch delay
-	m.clock.Advance(batchDelay)
-	at, text = s.read()
-	require.Equal(t, int64(104), at)
-	require.Equal(t, "new", text)
-	s.report(107)
-	testkit.Eventually(t, func() bool { return m.Copied(1) == 107 }, "the report counts")
-	require.Equal(t, int64(-1), m.Copied(2), "there is no second slave")
-	require.Len(t, m.Slaves(), 1)
+		m.log.append("new")
+		m.Appended()
+		require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the idle timer and the batch delay
+		synctest.Wait()
+		m.clock.Advance(batchDelay)
+		at, text = s.read()
+		require.Equal(t, int64(104), at)
+		require.Equal(t, "new", text)
+		s.report(107)
+		testkit.Eventually(t, func() bool { return m.Copied(1) == 107 }, "the report counts")
+		require.Equal(t, int64(-1), m.Copied(2), "there is no second slave")
+		require.Len(t, m.Slaves(), 1)
 
-	require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2))
-	m.clock.Advance(batchDelay)
-	require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the heartbeat timer and the idle timer
-	m.clock.Advance(5 * time.Second)
-	at, text = s.read()
-	require.Equal(t, int64(107), at)
-	require.Empty(t, text, "a heartbeat")
+		synctest.Wait()
+		m.clock.Advance(batchDelay)
+		require.NoError(t, m.clock.BlockUntilContext(t.Context(), 2)) // the heartbeat timer and the idle timer
+		synctest.Wait()
+		m.clock.Advance(5 * time.Second)
+		at, text = s.read()
+		require.Equal(t, int64(107), at)
+		require.Empty(t, text, "a heartbeat")
 
-	m.clock.Advance(20 * time.Second)
-	testkit.Eventually(t, func() bool { return len(m.Slaves()) == 0 }, "a silent slave is dropped")
-	require.Equal(t, int64(-1), m.Copied(1))
+		synctest.Wait()
+		m.clock.Advance(20 * time.Second)
+		testkit.Eventually(t, func() bool { return len(m.Slaves()) == 0 }, "a silent slave is dropped")
+		require.Equal(t, int64(-1), m.Copied(1))
+	})
 }
 
 // Data in flight to a slow slave arrives after the master has stopped, even if the slave keeps sending reports.
@@ -292,15 +297,18 @@ func TestWakeUpsWithoutDataDoNotPostponeTheHeartbeat(t *testing.T) {
 
 // The master can read a request that a slave has relayed after it has seen that slave's HA connection close.
 func TestAHostIsASlavesUntilShortlyAfterItsDisconnect(t *testing.T) {
-	m := newMaster(t, new(memoryLog))
-	slave := m.connect(t, 0)
-	<-m.moved
-	addr := m.Slaves()[0].Addr
-	require.True(t, m.IsSlaveHost(addr))
-	require.NoError(t, slave.conn.Close())
-	require.Eventually(t, func() bool { return len(m.Slaves()) == 0 }, time.Minute, time.Millisecond)
-	require.True(t, m.IsSlaveHost(addr))
-	require.False(t, m.IsSlaveHost("192.0.2.1:1"))
-	m.clock.Advance(disconnectGrace)
-	require.False(t, m.IsSlaveHost(addr))
+	synctest.Test(t, func(t *testing.T) {
+		m := newMaster(t, new(memoryLog))
+		slave := m.connect(t, 0)
+		<-m.moved
+		addr := m.Slaves()[0].Addr
+		require.True(t, m.IsSlaveHost(addr))
+		require.NoError(t, slave.conn.Close())
+		require.Eventually(t, func() bool { return len(m.Slaves()) == 0 }, time.Minute, time.Millisecond)
+		require.True(t, m.IsSlaveHost(addr))
+		require.False(t, m.IsSlaveHost("192.0.2.1:1"))
+		synctest.Wait()
+		m.clock.Advance(disconnectGrace)
+		require.False(t, m.IsSlaveHost(addr))
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -67,8 +68,7 @@ func (f *fixture) arrive(offset, tagsCode int64) {
 
 // advance moves the clock once Run has started its timer.
 func (f *fixture) advance(d time.Duration) {
-	f.t.Helper()
-	require.NoError(f.t, f.clock.BlockUntilContext(f.t.Context(), 1))
+	synctest.Wait()
 	f.clock.Advance(d)
 }
 
@@ -89,23 +89,27 @@ func TestArrivalWakesMatchingRequests(t *testing.T) {
 }
 
 func TestSkippedRequestIsWokenEarly(t *testing.T) {
-	f := newTable(t)
-	woken := f.park(0, time.Hour, func(a store.Arrival) bool { return a.TagsCode == 1 })
-	f.arrive(0, 2)
-	require.Zero(t, woken.Load())
-	f.advance(recheckAfter)
-	testkit.Eventually(t, func() bool { return woken.Load() == 1 }, "woken after the recheck time")
+	synctest.Test(t, func(t *testing.T) {
+		f := newTable(t)
+		woken := f.park(0, time.Hour, func(a store.Arrival) bool { return a.TagsCode == 1 })
+		f.arrive(0, 2)
+		require.Zero(t, woken.Load())
+		f.advance(recheckAfter)
+		testkit.Eventually(t, func() bool { return woken.Load() == 1 }, "woken after the recheck time")
+	})
 }
 
 func TestADeadlineWakes(t *testing.T) {
-	f := newTable(t)
-	long := f.park(0, time.Hour, nil)
-	short := f.park(0, time.Second, nil) // earlier than the deadline that Run is waiting for
-	testkit.Eventually(t, func() bool {
-		f.clock.Advance(time.Second / 10)
-		return short.Load() == 1
-	}, "woken at the deadline")
-	require.Zero(t, long.Load())
+	synctest.Test(t, func(t *testing.T) {
+		f := newTable(t)
+		long := f.park(0, time.Hour, nil)
+		short := f.park(0, time.Second, nil) // earlier than the deadline that Run is waiting for
+		testkit.Eventually(t, func() bool {
+			f.clock.Advance(time.Second / 10)
+			return short.Load() == 1
+		}, "woken at the deadline")
+		require.Zero(t, long.Load())
+	})
 }
 
 func TestRecheckAndDropWake(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -209,33 +210,35 @@ func TestAQueueIsHeldByOneClientOfAGroup(t *testing.T) {
 }
 
 func TestMembersAreNotifiedOfChanges(t *testing.T) {
-	c := NewConsumers()
-	a, b := newClient(1, "a", 0), newClient(2, "b", 0)
-	c.Register("g", a, consumer("T"))
-	c.Register("g", b, consumer("T"))
-	clock := clockwork.NewFakeClock()
-	n := NewNotify(c, clock)
-	for range 100 {
-		n.NotifyChanged("g") // Run has not started, so these are merged
-	}
-	n.NotifyChanged("nobody")
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- n.Run(ctx) }()
-	for _, member := range []Client{a, b} {
-		peer := member.Peer.(*fakePeer)
-		testkit.Eventually(t, func() bool { return len(peer.received()) == 1 }, "the member is notified")
-		req := peer.received()[0]
-		group, _ := req.Field("consumerGroup")
-		require.Equal(t, []any{protocol.NotifyConsumerIDsChanged, "g", true}, []any{req.Code, group, req.IsOneway()})
-	}
-	require.NoError(t, clock.BlockUntilContext(ctx, 1), "a pause follows")
-	for range 100 {
-		n.NotifyChanged("g")
-	}
-	clock.Advance(2 * pausePerNotification)
-	require.NoError(t, clock.BlockUntilContext(ctx, 1))
-	require.Len(t, a.Peer.(*fakePeer).received(), 2, "changes during the pause are merged")
-	cancel()
-	require.NoError(t, <-done)
+	synctest.Test(t, func(t *testing.T) {
+		c := NewConsumers()
+		a, b := newClient(1, "a", 0), newClient(2, "b", 0)
+		c.Register("g", a, consumer("T"))
+		c.Register("g", b, consumer("T"))
+		clock := clockwork.NewFakeClock()
+		n := NewNotify(c, clock)
+		for range 100 {
+			n.NotifyChanged("g") // Run has not started, so these are merged
+		}
+		n.NotifyChanged("nobody")
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error, 1)
+		go func() { done <- n.Run(ctx) }()
+		for _, member := range []Client{a, b} {
+			peer := member.Peer.(*fakePeer)
+			testkit.Eventually(t, func() bool { return len(peer.received()) == 1 }, "the member is notified")
+			req := peer.received()[0]
+			group, _ := req.Field("consumerGroup")
+			require.Equal(t, []any{protocol.NotifyConsumerIDsChanged, "g", true}, []any{req.Code, group, req.IsOneway()})
+		}
+		require.NoError(t, clock.BlockUntilContext(ctx, 1), "a pause follows")
+		for range 100 {
+			n.NotifyChanged("g")
+		}
+		clock.Advance(2 * pausePerNotification)
+		require.NoError(t, clock.BlockUntilContext(ctx, 1))
+		require.Len(t, a.Peer.(*fakePeer).received(), 2, "changes during the pause are merged")
+		cancel()
+		require.NoError(t, <-done)
+	})
 }

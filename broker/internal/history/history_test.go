@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -169,13 +170,15 @@ func TestPointsKeepThreeDigits(t *testing.T) {
 }
 
 func TestRunTakesASampleThatWasDueBeforeItStarted(t *testing.T) {
-	l := newLoad(1)
-	l.seconds = 60
-	l.clock.Advance(time.Minute)
-	done := make(chan error)
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() { done <- l.Run(ctx) }()
-	testkit.Eventually(t, func() bool { return len(l.topic(0, 3600).Points[timeseries.In]) == 6 }, "the minute is recorded")
-	cancel()
-	require.NoError(t, <-done)
+	synctest.Test(t, func(t *testing.T) {
+		l := newLoad(1)
+		l.seconds = 60
+		l.clock.Advance(time.Minute)
+		done := make(chan error)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { done <- l.Run(ctx) }()
+		testkit.Eventually(t, func() bool { return len(l.topic(0, 3600).Points[timeseries.In]) == 6 }, "the minute is recorded")
+		cancel()
+		require.NoError(t, <-done)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
@@ -74,20 +75,25 @@ func TestAGroupStartsAtTheEndAsOfItsFirstHeartbeat(t *testing.T) {
 
 // Most broadcast consumers have stored offsets and never request a start offset. Their entries must not stay in memory.
 func TestUnusedBroadcastStartOffsetsExpire(t *testing.T) {
-	tracker, _, clock := newTracker(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- tracker.Run(ctx) }()
-	defer func() { cancel(); require.NoError(t, <-done) }()
+	synctest.Test(t, func(t *testing.T) {
+		tracker, _, clock := newTracker(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- tracker.Run(ctx) }()
+		defer func() { cancel(); require.NoError(t, <-done) }()
 
-	tracker.join(1, protocol.Broadcasting)
-	count := func() int {
-		tracker.starts.mu.Lock()
-		defer tracker.starts.mu.Unlock()
-		return len(tracker.starts.entries)
-	}
-	require.Positive(t, count())
-	testkit.Eventually(t, func() bool { clock.Advance(tickInterval); return count() == 0 }, "the entries expire")
+		tracker.join(1, protocol.Broadcasting)
+		count := func() int {
+			tracker.starts.mu.Lock()
+			defer tracker.starts.mu.Unlock()
+			return len(tracker.starts.entries)
+		}
+		require.Positive(t, count())
+		testkit.Eventually(t, func() bool {
+			clock.Advance(tickInterval)
+			return count() == 0
+		}, "the entries expire")
+	})
 }
 
 func TestABroadcastConsumerIsRewoundUntilItHasMoved(t *testing.T) {

@@ -132,66 +132,72 @@ func TestABrokerRegistersAgainWithinASecondOfItsNameServersReturn(t *testing.T) 
 }
 
 func TestANewTopicAmongManyIsRegisteredAlone(t *testing.T) {
-	f := newFixture(t, "ns:1")
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- f.Run(ctx) }()
-	defer func() { cancel(); require.NoError(t, <-done) }()
-	testkit.Eventually(t, func() bool { return f.CheckReady() == nil }, "the first registration")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "ns:1")
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- f.Run(ctx) }()
+		defer func() { cancel(); require.NoError(t, <-done) }()
+		testkit.Eventually(t, func() bool { return f.CheckReady() == nil }, "the first registration")
 
-	var many []string
-	for i := range manyTopics {
-		many = append(many, "many"+strconv.Itoa(i))
-	}
-	f.change(append(many, "first"))
-	f.change([]string{"second"})
-	f.awaitFull(1)
-	require.Equal(t, []string{"second"}, f.partial[1])
-	f.clock.Advance(fullInterval)
-	f.awaitFull(2)
-	f.change([]string{"third"})
-	f.awaitFull(2)
-	f.change([]string{"fourth"}, "first")
-	f.awaitFull(3)
-	require.NotContains(t, f.full[2], "first", "a deleted topic requires a full registration")
+		var many []string
+		for i := range manyTopics {
+			many = append(many, "many"+strconv.Itoa(i))
+		}
+		f.change(append(many, "first"))
+		f.change([]string{"second"})
+		f.awaitFull(1)
+		require.Equal(t, []string{"second"}, f.partial[1])
+		synctest.Wait()
+		f.clock.Advance(fullInterval)
+		f.awaitFull(2)
+		f.change([]string{"third"})
+		f.awaitFull(2)
+		f.change([]string{"fourth"}, "first")
+		f.awaitFull(3)
+		require.NotContains(t, f.full[2], "first", "a deleted topic requires a full registration")
+	})
 }
 
 func TestKnownChangesAreRegisteredWithoutReadingAllTopics(t *testing.T) {
-	f := newFixture(t, "ns:1")
-	for i := range 20 * manyTopics {
-		name := "many" + strconv.Itoa(i)
-		f.topics[name] = protocol.NewTopicConfig(name, 1, 1, protocol.PermRead)
-	}
-	var reads atomic.Int32
-	var changed atomic.Pointer[Topics]
-	all := f.deps.Topics
-	f.deps.Topics = func() Topics { reads.Add(1); return all() }
-	f.deps.ChangedTopics = func(int64) (Topics, bool) { return *changed.Load(), true }
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- f.Run(ctx) }()
-	defer func() { cancel(); require.NoError(t, <-done) }()
-	testkit.Eventually(t, func() bool { return f.CheckReady() == nil }, "the first registration")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, "ns:1")
+		for i := range 20 * manyTopics {
+			name := "many" + strconv.Itoa(i)
+			f.topics[name] = protocol.NewTopicConfig(name, 1, 1, protocol.PermRead)
+		}
+		var reads atomic.Int32
+		var changed atomic.Pointer[Topics]
+		all := f.deps.Topics
+		f.deps.Topics = func() Topics { reads.Add(1); return all() }
+		f.deps.ChangedTopics = func(int64) (Topics, bool) { return *changed.Load(), true }
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- f.Run(ctx) }()
+		defer func() { cancel(); require.NoError(t, <-done) }()
+		testkit.Eventually(t, func() bool { return f.CheckReady() == nil }, "the first registration")
 
-	for _, name := range []string{"first", "second"} {
-		f.clock.Advance(fullInterval - time.Second)
-		changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{name: protocol.NewTopicConfig(name, 1, 1, protocol.PermRead)}})
-		f.change([]string{name})
-	}
-	require.Equal(t, [][]string{{"first"}, {"second"}}, f.partial)
-	require.EqualValues(t, 1, reads.Load())
-	changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"first": nil}})
-	f.change(nil, "first")
-	f.awaitFull(2)
-	require.NotContains(t, f.full[1], "first")
+		for _, name := range []string{"first", "second"} {
+			synctest.Wait()
+			f.clock.Advance(fullInterval - time.Second)
+			changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{name: protocol.NewTopicConfig(name, 1, 1, protocol.PermRead)}})
+			f.change([]string{name})
+		}
+		require.Equal(t, [][]string{{"first"}, {"second"}}, f.partial)
+		require.EqualValues(t, 1, reads.Load())
+		changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"first": nil}})
+		f.change(nil, "first")
+		f.awaitFull(2)
+		require.NotContains(t, f.full[1], "first")
 
-	f.mu.Lock()
-	f.appliesDeletions = true
-	f.mu.Unlock()
-	changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"second": nil}})
-	f.change(nil, "second")
-	require.Equal(t, []string{`["second"]`}, f.deleted)
-	require.EqualValues(t, 2, reads.Load())
+		f.mu.Lock()
+		f.appliesDeletions = true
+		f.mu.Unlock()
+		changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"second": nil}})
+		f.change(nil, "second")
+		require.Equal(t, []string{`["second"]`}, f.deleted)
+		require.EqualValues(t, 2, reads.Load())
+	})
 }
 
 func TestANameServerThatHangsIsWaitedForOnce(t *testing.T) {

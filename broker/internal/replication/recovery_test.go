@@ -10,6 +10,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -58,20 +59,22 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 		"the slave is busy":              {slave: protocol.Errorf(protocol.SystemBusy, "busy"), attempts: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, err := openManager(t, vfs.NewMem(), Config{}, nil)
-			require.NoError(t, err)
-			group := &failingGroup{clock: clockwork.NewFakeClock(), namesrv: c.namesrv, slave: c.slave}
-			m.Cluster, m.Clock = group, group.clock
-			defer background(t, func(ctx context.Context) error { // ends each pause between two attempts
-				for group.clock.BlockUntilContext(ctx, 1) == nil {
-					group.clock.Advance(recoveryRetryInterval)
-				}
-				return nil
-			})()
-			_, err = staticMaster{staticRole{m.node}}.copyWithRetries(t.Context(), map[int64]string{})
-			require.ErrorContains(t, err, cmp.Or(c.namesrv, c.slave).Error())
-			require.NotContains(t, err.Error(), "master")
-			require.Equal(t, c.attempts, group.attempts)
+			synctest.Test(t, func(t *testing.T) {
+				m, err := openManager(t, vfs.NewMem(), Config{}, nil)
+				require.NoError(t, err)
+				group := &failingGroup{clock: clockwork.NewFakeClock(), namesrv: c.namesrv, slave: c.slave}
+				m.Cluster, m.Clock = group, group.clock
+				defer background(t, func(ctx context.Context) error { // ends each pause between two attempts
+					for group.clock.BlockUntilContext(ctx, 1) == nil {
+						group.clock.Advance(recoveryRetryInterval)
+					}
+					return nil
+				})()
+				_, err = staticMaster{staticRole{m.node}}.copyWithRetries(t.Context(), map[int64]string{})
+				require.ErrorContains(t, err, cmp.Or(c.namesrv, c.slave).Error())
+				require.NotContains(t, err.Error(), "master")
+				require.Equal(t, c.attempts, group.attempts)
+			})
 		})
 	}
 }
