@@ -16,24 +16,28 @@ import (
 	"rocketd/remoting"
 )
 
+// listenOrTakeOver listens on a NameServer's address, also if that is the additional address of a standalone.
+func (p *process) listenOrTakeOver(network, addr string) (net.Listener, error) {
+	bound, err := p.listenFor(namesrvPurpose)(network, addr)
+	if host, port, _ := net.SplitHostPort(addr); err != nil && (host == loopback || host == "localhost") {
+		if l, failure := takeOverLoopback(net.JoinHostPort(loopback, port)); failure == nil {
+			p.ports.record(addr, namesrvPurpose)
+			return l, nil
+		}
+	}
+	return bound, err
+}
+
 // listenWithLoopback listens on addr, and on the same port of 127.0.0.1 unless another server does.
 func (p *process) listenWithLoopback(network, addr string) (net.Listener, error) {
-	listen := p.listenFor(namesrvPurpose)
-	local := net.JoinHostPort(loopback, strconv.Itoa(portOf(addr)))
-	bound, err := listen(network, addr)
+	bound, err := p.listenOrTakeOver(network, addr)
 	if err != nil {
-		if host, _, _ := net.SplitHostPort(addr); host == loopback || host == "localhost" {
-			if l, failure := takeOverLoopback(local); failure == nil {
-				p.ports.record(addr, namesrvPurpose)
-				return l, nil
-			}
-		}
 		return nil, err
 	}
 	if ip := remoting.AddrPort(bound.Addr().String()).Addr(); ip.IsUnspecified() || ip.String() == loopback {
 		return bound, nil
 	}
-	extra, err := listen(network, local)
+	extra, err := p.listenFor(namesrvPurpose)(network, net.JoinHostPort(loopback, strconv.Itoa(portOf(addr))))
 	if err != nil {
 		p.warn(fmt.Sprintf("the NameServer is not available on localhost, so give clients the address %s: %v", addr, err))
 		return bound, nil

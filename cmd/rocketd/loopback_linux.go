@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// loopback_linux.go: a standalone with bindAddress=127.0.0.1 takes that address over from one that only listens there in
+// loopback_linux.go: a NameServer with bindAddress=127.0.0.1 takes that address over from one that only listens there in
 // addition to its own, so that the two can start in any order. Linux allows this only within one user.
 
 package main

@@ -34,6 +34,12 @@ func TestStandaloneWithBindAddressAlsoServesLocalhost(t *testing.T) {
 	requireRoute("127.0.0.3", "127.0.0.3")
 	requireRoute("localhost", "127.0.0.2")
 
+	names := &installation{t: t, home: t.TempDir()}
+	names.write("broker.conf", "bindAddress=127.0.0.1\nlistenPort="+port[1:]+"\n")
+	out, stopNames := names.start("boot success", "namesrv")
+	require.NotNil(t, stopNames, out)
+	stopNames()
+
 	defer boundTo("127.0.0.1").mustStart("standalone")()
 	for range 10 { // the kernel must not spread the connections over both servers
 		requireRoute("localhost", "127.0.0.1")

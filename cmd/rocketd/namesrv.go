@@ -84,7 +84,7 @@ func namesrvCommand() *cobra.Command {
 func (p *process) startNameServer(g *run.Group, cfg namesrv.Config, w *web.Server, embedded *controller.Server) (*namesrv.Server, error) {
 	cfg.Serialize = p.serialize
 	logServerLimits(p.memoryLog("namesrv"), &cfg.ServerConfig)
-	listen := p.listenFor(namesrvPurpose)
+	listen := p.listenOrTakeOver
 	if p.hasBroker {
 		listen = p.listenWithLoopback
 	}

@@ -127,7 +127,9 @@ func (o *options) loadFile(p *process, targets []any) error {
 func warnAboutConfig(file string, report conf.Report, warn func(string)) {
 	for _, u := range report.Unknown {
 		text := fmt.Sprintf("%s:%d: unknown key %s", file, u.Line, u.Key)
-		if u.Nearest != "" {
+		if _, known := settings.Get(&standaloneKeys{}, u.Key); known {
+			text = fmt.Sprintf("%s:%d: only standalone and mqnamesrv read %s", file, u.Line, u.Key)
+		} else if u.Nearest != "" {
 			text += ", did you mean " + u.Nearest + "?"
 		}
 		warn(text)

@@ -160,3 +160,11 @@ func TestAProxyInsideABrokerReportsTheSecurityKeysOfItsFile(t *testing.T) {
 		return "", out
 	})
 }
+
+func TestABrokerNamesTheServersThatReadANameServerKey(t *testing.T) {
+	in := &installation{t: t, home: t.TempDir()}
+	in.write("broker.conf", "namesrvAuthenticationEnabled=true\n")
+	out, err := in.command("broker", "-p").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "only standalone and mqnamesrv read namesrvAuthenticationEnabled")
+}
