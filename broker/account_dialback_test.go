@@ -4,11 +4,16 @@ package broker
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting"
+	"rocketd/remoting/remotingtest"
+	"rocketd/store"
 	"rocketd/vfs"
 )
 
@@ -38,15 +43,15 @@ func TestS12AClientOnASlavesHostGetsNoPassword(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p, alice := newPairWithUser(t, "0.0.0.0")
 		client := dial(t, p.master, "10911")
-		for fields, want := range map[string]string{
-			"rocketdReplica=true":                                             protocol.HiddenPassword,
-			"rocketdReplica=true AccessKey=rocketd-replica-1":                 "has not signed",
-			"rocketdReplica=true AccessKey=rocketd-replica-1 Signature=wrong": "has not signed",
-			"rocketdReplica=true AccessKey=rocketd-replica-2 Signature=wrong": "failed to verify",
+		for _, fields := range []string{
+			"rocketdReplica=true",
+			"rocketdReplica=true AccessKey=rocketd-replica-1",
+			"rocketdReplica=true AccessKey=rocketd-replica-1 Signature=wrong",
+			"rocketdReplica=true AccessKey=rocketd-replica-2 Signature=wrong",
 		} {
 			resp := client.call(protocol.AuthListUser, fields, "")
 			require.NotContains(t, string(resp.Body), alice.Password, fields)
-			require.Contains(t, resp.Remark+string(resp.Body), want, fields)
+			require.Contains(t, string(resp.Body), protocol.HiddenPassword, fields)
 			require.Contains(t, string(client.call(protocol.AuthGetUser, fields+" username=alice", "").Body), protocol.HiddenPassword, fields)
 		}
 	})
@@ -64,4 +69,59 @@ func TestAMasterWithoutCredentialsRestoresPasswordsFromItsSlave(t *testing.T) {
 		restored, _ := p.master.auth.Accounts.User("alice")
 		require.Equal(t, alice, restored)
 	})
+}
+
+func (p *virtualPair) createUser(name string) *protocol.Command {
+	resp, err := p.master.Handle(p.t.Context(), &fakePeer{id: 1}, remotingtest.Request(protocol.AuthCreateUser, "username="+name, `{"password":"pw"}`))
+	require.NoError(p.t, err)
+	return resp
+}
+
+func TestAFailedDialbackStopsOnlyUserChanges(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) {
+			if c.BrokerID == 0 {
+				c.NamesrvAddr = "names:9876" // not running yet, so the master cannot find the slave
+			}
+		})
+		require.Contains(t, p.createUser("alice").Remark, "an unverified slave gets no passwords")
+		time.Sleep(20 * time.Second)
+		p.send("T", 1)
+		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"H"}`)
+		p.awaitInSync(1)
+
+		p.serveNames("names:9876")
+		testkit.Eventually(t, func() bool { _, known := p.slave.auth.Accounts.User("alice"); return known }, "the slave retries")
+		require.Equal(t, protocol.Success, p.createUser("bob").Code)
+	})
+}
+
+func TestASlaveKeepsUsersThatItsMasterCannotRestore(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, alice := newPairWithUser(t, "0.0.0.0") // the master's requests come from another address
+		require.NoError(t, p.master.stop())
+		require.NoError(t, vfs.RemoveAll(p.masterDisk, "/store/config"))
+		p.change = func(c *Config) { c.BrokerRole, c.InSyncReplicas = store.SyncMaster, 2 }
+		p.runMaster(p.masterDisk)
+		require.Contains(t, p.createUser("bob").Remark, "to discard the lost users")
+		time.Sleep(time.Minute)
+		p.send("T", 1)
+		kept, _ := p.slave.auth.Accounts.User("alice")
+		require.Equal(t, alice, kept)
+	})
+}
+
+func TestDialbackDoesNotVerifyAConfiguredPassword(t *testing.T) {
+	b := newBareBroker(t, func(c *Config) { c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"pw"}` })
+	signed := remotingtest.Request(protocol.AuthListUser, "", "")
+	remoting.Credentials{AccessKey: "inner", SecretKey: "pw"}.Sign(signed)
+	fields, err := fastjson.Marshal(signed.Fields)
+	require.NoError(t, err)
+	require.Equal(t, "false", string(b.call(protocol.AuthListUser, "rocketdDialback=true", string(fields)).Body))
+}
+
+func TestS12AnInvalidNameServerAddressIsMasked(t *testing.T) {
+	err := CheckNameServers("http://user:secret@names/list")
+	require.ErrorContains(t, err, "names/list")
+	require.NotContains(t, err.Error(), "secret")
 }

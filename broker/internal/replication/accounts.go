@@ -41,7 +41,8 @@ func (m *Manager) replaceAccounts(ctx context.Context, master string, users []by
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(theirs.Users, lacksPassword) {
+	masked := slices.ContainsFunc(theirs.Users, lacksPassword)
+	if warned := n.lacksPasswords.Swap(masked); masked && !warned {
 		n.Log.Warn().Str("master", master).Msg("the master hides its users' passwords from this slave, so a failover loses new users and passwords; " +
 			"give all Brokers the same innerClientAuthenticationCredentials")
 	}
@@ -195,8 +196,7 @@ func (n *node) restoreAccounts(ctx context.Context, addr string) error {
 		if len(n.ha.Slaves()) == 0 {
 			return errors.New("the slave hides its users' passwords until it has connected to this master")
 		}
-		n.Log.Warn().Str("slave", addr).Msg("the slave hides its users' passwords from this master, so these users are lost; " +
-			"create them again, and give all Brokers the same innerClientAuthenticationCredentials")
+		return errors.New("the slave hides its users' passwords from this master: " + accountsRestoreAdvice)
 	}
 	switch {
 	case err == nil:

@@ -35,6 +35,10 @@ const (
 	replicaKeyPrefix = "rocketd-replica-"
 	// replicaLookupTimeout leaves time for the dialback before the replica's request times out.
 	replicaLookupTimeout = 2 * time.Second
+	// dialbackTimeout is below the default slaveTimeout, because the slave's other metadata waits for the dialback.
+	dialbackTimeout = 2 * time.Second
+	// dialbackBackoff is how long an address is not dialed after a timeout, so that a firewall does not delay every sync.
+	dialbackBackoff = 5 * time.Second
 )
 
 // replicaCredentials returns the credentials with which a Broker requests passwords.
@@ -45,8 +49,8 @@ func replicaCredentials(cfg *Config) remoting.Credentials {
 	return remoting.Credentials{AccessKey: replicaKeyPrefix + strconv.FormatInt(cfg.BrokerID, 10), SecretKey: rand.Text()}
 }
 
-// SignedByReplica reports whether a connected slave, or this slave's master, has signed a request. If that cannot be
-// decided yet, the error makes the sender retry: it would otherwise confirm a metadata version without the new users.
+// SignedByReplica reports whether a connected slave, or this slave's master, has signed a request. An error makes the
+// sender retry. An unverified slave gets masked passwords instead, so that it stays in sync (maskedslaves.go).
 func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, error) {
 	haAddr, marked := c.Request().Field(replicaField)
 	if !marked {
@@ -57,24 +61,54 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 	fromMaster := m.slave != nil && isSender(m.slave.masterAddr())
 	fromSlave := slices.ContainsFunc(m.ha.Slaves(), func(s ha.Replica) bool { return isSender(s.Addr) })
 	accessKey, _ := c.Request().Field(protocol.ExtAccessKey)
-	number, hasRandomKey := strings.CutPrefix(accessKey, replicaKeyPrefix)
 	switch {
 	case !fromMaster && !fromSlave && isSender(haAddr):
 		return false, protocol.Errorf(protocol.SystemBusy, "the slave's HA connection is not established")
 	case fromMaster && accessKey == "": // a master of release 0.2.0 would complete its restore without the users
 		return false, protocol.Errorf(protocol.SystemBusy, "passwords are sent only in response to a signed request: upgrade the master")
-	case !fromMaster && !fromSlave, !hasRandomKey:
+	case !fromMaster && !fromSlave:
 		return false, nil
 	}
-	id, err := strconv.ParseInt(number, 10, 64)
-	if err == nil {
-		err = m.dialBack(ctx, id, m.replicaAddr(ctx, id, sender), c.Request())
-	}
-	if err != nil {
+	err := m.verifySignature(ctx, sender, c.Request())
+	// A slave that can be elected must not become in sync without the users that were acknowledged in its absence.
+	if err != nil && !errors.Is(err, errUnsigned) && (fromMaster || m.epoch != nil) {
 		return false, protocol.Errorf(protocol.SystemBusy, "failed to verify the replica's signature: %v; "+
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials", err)
 	}
-	return true, nil
+	version, _, _ := m.versions.current()
+	if fromSlave && m.masked.record(m.ha.Slaves(), sender, haAddr, version, err != nil) {
+		m.Log.Warn().Err(err).Str("slave", sender).Msg("failed to verify the replica's signature, so it gets no passwords; " +
+			"if this persists, give all Brokers the same innerClientAuthenticationCredentials")
+	}
+	return err == nil, nil
+}
+
+var errUnsigned = errors.New("the request is not signed with a replica's key")
+
+// verifySignature returns nil if the replica that req names has signed it. host is where req came from.
+func (m *Manager) verifySignature(ctx context.Context, host string, req *protocol.Command) error {
+	accessKey, _ := req.Field(protocol.ExtAccessKey)
+	signature, _ := req.Field(protocol.ExtSignature)
+	number, hasRandomKey := strings.CutPrefix(accessKey, replicaKeyPrefix)
+	id, err := strconv.ParseInt(number, 10, 64)
+	if !hasRandomKey || err != nil || signature == "" {
+		return errUnsigned
+	}
+	addr := m.replicaAddr(ctx, id, host)
+	if addr == "" {
+		return errors.New("no NameServer lists brokerId " + number)
+	}
+	if at, ok := m.dialbackTimeouts.Load(addr); ok && m.Clock.Since(at.(time.Time)) < dialbackBackoff {
+		return errors.New(addr + " has not responded")
+	}
+	start := m.Clock.Now()
+	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, dialbackTimeout)
+	defer cancel()
+	err = m.dialBack(ctx, id, addr, req)
+	if err != nil && m.Clock.Since(start) >= dialbackTimeout {
+		m.dialbackTimeouts.Store(addr, m.Clock.Now())
+	}
+	return err
 }
 
 // dialBack returns nil if the replica at addr confirms that it has signed req.
@@ -96,8 +130,8 @@ func (m *Manager) dialBack(ctx context.Context, id int64, addr string, req *prot
 	return nil
 }
 
-// replicaAddr returns a replica's registered address, or else this Broker's port on the replica's host, so that a NameServer
-// outage does not stop replication. The request never supplies the address: any client could name its own listener.
+// replicaAddr returns a replica's registered address, or "". During a NameServer outage it returns this Broker's port on the
+// replica's host. The request never supplies the address: any client could name its own listener.
 func (m *Manager) replicaAddr(ctx context.Context, id int64, host string) string {
 	if id == 0 && m.slave != nil {
 		return m.slave.masterAddr()
@@ -107,7 +141,7 @@ func (m *Manager) replicaAddr(ctx context.Context, id int64, host string) string
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, replicaLookupTimeout)
 	defer cancel()
-	if members, err := m.Cluster.AllMembers(ctx); err == nil && members[id] != "" {
+	if members, err := m.Cluster.AllMembers(ctx); err == nil {
 		return members[id]
 	}
 	own := m.Addr()

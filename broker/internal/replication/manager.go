@@ -144,9 +144,12 @@ type node struct {
 	leases         leaseState
 	online         chan struct{} // closed when the Broker may deliver messages and register with the NameServers
 
-	credentials     remoting.Credentials // cfg.Credentials, or else a random key (dialback.go)
-	verifiedAddrs   sync.Map             // the address by broker id, so that a repeated dialback needs no NameServer
-	accountsOnSlave atomic.Bool          // a slave has provided all lost files except the accounts
+	credentials      remoting.Credentials // cfg.Credentials, or else a random key (dialback.go)
+	verifiedAddrs    sync.Map             // the address by broker id, so that a repeated dialback needs no NameServer
+	dialbackTimeouts sync.Map             // the time of the last timeout by address
+	masked           maskedSlaves
+	lacksPasswords   atomic.Bool // the master masked the passwords in this slave's last sync
+	accountsOnSlave  atomic.Bool // a slave has provided all lost files except the accounts
 
 	lightOffsetsWarning sync.Once // see warnOfMissingLightOffsets
 }

@@ -229,7 +229,8 @@ func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.
 func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings, state *syncState) (failed error) {
 	for _, t := range s.tables {
 		version := master.Tables[t.code]
-		if version != "" && state.synced[t.code] == version+" "+t.version() {
+		incomplete := t.code == protocol.AuthListUser && s.lacksPasswords.Load()
+		if !incomplete && version != "" && state.synced[t.code] == version+" "+t.version() {
 			continue
 		}
 		body, err := s.fetch(ctx, s.masterAddr(), s.changesRequest(t.code, state.synced[t.code]))

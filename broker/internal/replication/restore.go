@@ -28,6 +28,9 @@ const (
 	findSlaveTimeout = 3 * time.Second
 	// accountsRestoreTimeout is how long an account change waits for a running slave to reconnect.
 	accountsRestoreTimeout = 30 * time.Second
+
+	accountsRestoreAdvice = "give all Brokers the same innerClientAuthenticationCredentials; " +
+		"or, to discard the lost users, stop the slaves, restart this master and create a user"
 )
 
 // RestoreMetadata restores a static master's lost metadata files from a slave. Call it after loading the metadata and
@@ -77,13 +80,10 @@ func (n *node) restoreWhenSlaveConnects(ctx context.Context) error {
 // AwaitAccountsRestore waits for the restore of accounts from a running slave, which a new user on this master would cancel.
 func (m *Manager) AwaitAccountsRestore(ctx context.Context) error {
 	for start := m.Clock.Now(); m.accountsOnSlave.Load() && len(m.Manifest.Lost()) > 0; {
-		if run.Sleep(ctx, m.Clock, restoreInterval); ctx.Err() != nil {
-			return protocol.Errorf(protocol.SystemBusy, "this master is still restoring its users from a slave: retry")
+		if ctx.Err() != nil || m.Clock.Since(start) >= accountsRestoreTimeout {
+			return protocol.Errorf(protocol.SystemBusy, "this master is still restoring its users from a slave: retry. If this persists while the slave runs, %s", accountsRestoreAdvice)
 		}
-		if m.Clock.Since(start) >= accountsRestoreTimeout {
-			m.accountsOnSlave.Store(false)
-			break
-		}
+		run.Sleep(ctx, m.Clock, restoreInterval)
 	}
 	return nil
 }

@@ -156,6 +156,9 @@ func Replicated[Req, Resp any](m *Manager, handle remoting.Handler[Req, Resp]) r
 			m.repeatOnJavaSlaves(ctx, c.Request())
 			err = m.awaitVersion(ctx, version)
 		}
+		if code := c.Request().Code; err == nil && (code == protocol.AuthCreateUser || code == protocol.AuthUpdateUser) {
+			err = m.masked.check(m.ha.Slaves(), version)
+		}
 		return resp, err
 	}
 }
