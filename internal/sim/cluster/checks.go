@@ -5,7 +5,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -209,11 +208,14 @@ func (c *cluster) checkOffline(h *host) error {
 	return errors.Join(damage, err, checkEpochs(h.disk))
 }
 
-// checkEpochs verifies that no epoch starts after its successor. Replicas would then miss where their commit logs diverge.
+// checkEpochs verifies that the epochs and their start offsets are in order. Replicas would otherwise miss where their commit logs diverge.
 func checkEpochs(d disk) error {
 	file, err := election.ReadEpochFile(d.files, storeDir+"/election/lineage.json")
-	if err == nil && !slices.IsSortedFunc(file.History, func(a, b election.EpochEntry) int { return cmp.Compare(a.PhyOffset, b.PhyOffset) }) {
-		return fmt.Errorf("the start offsets of the epochs decrease: %+v", file.History)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := file.History.Validate(); err != nil {
+		return fmt.Errorf("%w: %+v", err, file.History)
+	}
+	return nil
 }

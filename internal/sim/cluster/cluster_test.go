@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/election"
 	"rocketd/internal/sim/history"
 	"rocketd/internal/sim/plan"
 	"rocketd/vfs"
@@ -64,4 +65,22 @@ func TestCommitLogsAreComparedUpToTheReplicatedOffset(t *testing.T) {
 	}
 	require.NoError(t, c.compareCommitLogs(hosts, 105))
 	require.ErrorContains(t, c.compareCommitLogs(hosts, 106), "offset 105")
+}
+
+func TestEpochsOutOfOrderAreAViolation(t *testing.T) {
+	saveAndCheck := func(epochs election.Epochs) error {
+		d := newDisk()
+		require.NoError(t, election.EpochFile{History: epochs}.Save(d.files, storeDir+"/election/lineage.json"))
+		return checkEpochs(d)
+	}
+	require.NoError(t, saveAndCheck(election.Epochs{{Reign: 1}, {Reign: 2}, {Reign: 4, PhyOffset: 9}}))
+	for name, epochs := range map[string]election.Epochs{
+		"decreasing offset": {{Reign: 1, PhyOffset: 9}, {Reign: 2}},
+		"decreasing epoch":  {{Reign: 2}, {Reign: 1, PhyOffset: 9}},
+		"duplicate epoch":   {{Reign: 1}, {Reign: 1, PhyOffset: 9}},
+		"negative epoch":    {{Reign: -1}},
+		"negative offset":   {{Reign: 1, PhyOffset: -1}},
+	} {
+		require.Error(t, saveAndCheck(epochs), name)
+	}
 }

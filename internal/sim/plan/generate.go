@@ -125,8 +125,11 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	light := workloadNames(p.Mode, func(w workload.Workload) bool { return !w.Heavy && !w.Archive })
 	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
+	if len(p.Workloads) == 1 {
+		return // the traffic of a second workload would hide the bugs of an almost idle Broker
+	}
 	// These keep the most state beside the commit log, so they run more often than the others.
-	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); len(p.Workloads) > 1 && !slices.Contains(p.Workloads, name) {
+	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); !slices.Contains(p.Workloads, name) {
 		p.Workloads[0] = name
 	}
 	if name := Pick(r, "pop", "pop-latest", "pop-ordered", "reset", "scheduled"); slices.Contains(light, name) && !slices.Contains(p.Workloads, name) {

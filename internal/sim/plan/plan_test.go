@@ -41,6 +41,17 @@ func TestSeedsRepeatAndCoverEverything(t *testing.T) {
 	require.Subset(t, workloads, workloadNames(history.Elected, func(workload.Workload) bool { return true }))
 }
 
+func TestAtLeastATenthOfThePlansHaveASingleWorkload(t *testing.T) {
+	const seeds = 500
+	single := 0
+	for seed := range uint64(seeds) {
+		if len(generate(t, seed, Options{}).Workloads) == 1 {
+			single++
+		}
+	}
+	require.GreaterOrEqual(t, single, seeds/10)
+}
+
 func TestOptionsSelectAFittingCluster(t *testing.T) {
 	for seed := range uint64(20) {
 		p := generate(t, seed, Options{Kinds: []Kind{Elect}, Keys: map[string]string{"flushDiskType": "SYNC_FLUSH"}})

@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -59,4 +60,21 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 	for _, args := range []string{"-mode typo", "-workers 0", "-plan missing.json", "-ci", "7", "-n -1", "-replicas 7", "-set typo=1"} {
 		sim(t, nil, 2, args)
 	}
+}
+
+func TestCIRunsAllRegressionPlansAndTheFirstSeeds(t *testing.T) {
+	t.Chdir("../../..")
+	jobs := func(args ...string) (names []string) {
+		o, err := parseOptions(args, io.Discard)
+		require.NoError(t, err)
+		require.NoError(t, o.eachJob(func(j job) bool {
+			names = append(names, j.name)
+			return true
+		}))
+		return names
+	}
+	plans, all := jobs("-regressions"), jobs("-ci")
+	require.Len(t, all, len(plans)+100)
+	require.Equal(t, plans, all[:len(plans)])
+	require.Equal(t, all[:len(plans)+25], jobs("-ci", "-n", "25"))
 }
