@@ -96,6 +96,21 @@ func TestAFailedDialbackStopsOnlyUserChanges(t *testing.T) {
 	})
 }
 
+func TestUsersAreReplicatedToAnotherPortWhileTheNameServerIsDown(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) {
+			c.NamesrvAddr = "names:9876" // not running
+			if c.BrokerID != 0 {
+				c.BindAddress, c.ListenPort = dialerHost, 11911
+			}
+		})
+		resp := p.createUser("alice")
+		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
+		alice, _ := p.slave.auth.Accounts.User("alice")
+		require.Equal(t, "pw", alice.Password)
+	})
+}
+
 func TestASlaveKeepsUsersThatItsMasterCannotRestore(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p, alice := newPairWithUser(t, "0.0.0.0") // the master's requests come from another address

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -84,6 +85,8 @@ func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users 
 	}
 	req := request(protocol.AuthListUser)
 	req.SetField(replicaField, cmp.Or(haAddr, "true"))
+	own := n.Addr()
+	req.SetField(replicaPortField, own[strings.LastIndexByte(own, ':')+1:])
 	n.credentials.Sign(req)
 	if users, err = n.fetch(ctx, addr, req); err != nil {
 		return access.Copy{}, err

@@ -7,6 +7,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -29,6 +30,8 @@ const (
 	// replicaField marks the AUTH_LIST_USER of a replica, which needs the passwords. Its value is the sender's end of
 	// its HA connection, if it is a slave.
 	replicaField = "rocketdReplica"
+	// replicaPortField is the port at which the sender of that request accepts the dialback.
+	replicaPortField = "rocketdReplicaPort"
 	// dialbackField marks an AUTH_LIST_USER whose body has the fields of a request to verify. The response is true or false.
 	dialbackField = "rocketdDialback"
 	// replicaKeyPrefix and the broker id are the AccessKey of a random key.
@@ -94,7 +97,8 @@ func (m *Manager) verifySignature(ctx context.Context, host string, req *protoco
 	if !hasRandomKey || err != nil || signature == "" {
 		return errUnsigned
 	}
-	addr := m.replicaAddr(ctx, id, host)
+	port, _ := req.Field(replicaPortField)
+	addr := m.replicaAddr(ctx, id, net.JoinHostPort(host, port))
 	if addr == "" {
 		return errors.New("no NameServer lists brokerId " + number)
 	}
@@ -130,9 +134,10 @@ func (m *Manager) dialBack(ctx context.Context, id int64, addr string, req *prot
 	return nil
 }
 
-// replicaAddr returns a replica's registered address, or "". During a NameServer outage it returns this Broker's port on the
-// replica's host. The request never supplies the address: any client could name its own listener.
-func (m *Manager) replicaAddr(ctx context.Context, id int64, host string) string {
+// replicaAddr returns a replica's registered address, or "". Any process on the replica's host could name its own listener, so
+// the claimed address counts only if no NameServer responds, or none lists a replica whose HA handshake has this id.
+// Otherwise a NameServer outage would leave the slaves of a new master out of sync.
+func (m *Manager) replicaAddr(ctx context.Context, id int64, claimed string) string {
 	if id == 0 && m.slave != nil {
 		return m.slave.masterAddr()
 	}
@@ -141,11 +146,11 @@ func (m *Manager) replicaAddr(ctx context.Context, id int64, host string) string
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, replicaLookupTimeout)
 	defer cancel()
-	if members, err := m.Cluster.AllMembers(ctx); err == nil {
-		return members[id]
+	members, err := m.Cluster.AllMembers(ctx)
+	if err != nil || m.ha.Who(id) != (ha.Greeting{}) {
+		return cmp.Or(members[id], claimed)
 	}
-	own := m.Addr()
-	return net.JoinHostPort(host, own[strings.LastIndexByte(own, ':')+1:])
+	return members[id]
 }
 
 // WithDialback lets the handler of AUTH_LIST_USER also verify this Broker's own signatures.
