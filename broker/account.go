@@ -194,7 +194,8 @@ func (b *Broker) newAuth(cfg *Config, accounts *access.Accounts) *auth.Service {
 	return &auth.Service{
 		Accounts: accounts, Guard: g, Authenticate: cfg.AuthenticationEnabled, ConfiguredPasswords: cfg.configuredPasswords(),
 		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.ToldAddr, Log: b.log,
-		FollowsMaster: func() bool { return !b.IsMaster() },
+		InitAuthenticationUser: cfg.InitAuthenticationUser,
+		FollowsMaster:          func() bool { return !b.IsMaster() },
 		SignedByReplica: func(ctx context.Context, c *remoting.Call) (bool, error) {
 			return b.replication.SignedByReplica(ctx, c)
 		},

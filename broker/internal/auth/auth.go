@@ -25,6 +25,8 @@ type Service struct {
 
 	// ConfiguredPasswords are the passwords in the configuration file.
 	ConfiguredPasswords []string
+	// InitAuthenticationUser is the value of that configuration key.
+	InitAuthenticationUser string
 	// FollowsMaster reports whether this Broker is a slave, which also replicates users and ACLs from its master.
 	FollowsMaster func() bool
 	// SignedByReplica reports whether another Broker of the replica group has signed a request with its random key.

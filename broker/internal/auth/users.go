@@ -106,7 +106,21 @@ func (s *Service) UpdateUser(_ context.Context, c *remoting.Call, h *protocol.Us
 	if err := s.protectInternalUser(user.Username, &user); err != nil {
 		return nil, err
 	}
+	defer s.warnOfOutdatedAdmin(user.Username)
 	return nil, s.Accounts.Update(user)
+}
+
+// warnOfOutdatedAdmin warns if the named user is the configured administrator, and no longer has the configured access.
+func (s *Service) warnOfOutdatedAdmin(name string) {
+	configured, _ := access.FirstUsers(s.InitAuthenticationUser, "") // the Broker's validation reports the error
+	if len(configured) == 0 || configured[0].Username != name {
+		return
+	}
+	keys := remoting.Credentials{AccessKey: name, SecretKey: configured[0].Password}
+	if stored, exists := s.Accounts.User(name); !exists || inneruser.LocksOut(keys.Signer(), name, &stored) {
+		s.Log.Warn().Str("user", name).Msg("this user no longer matches initAuthenticationUser, whose password a NameServer with " +
+			"namesrvAuthenticationEnabled still accepts; change that key too, and restart the NameServers or standalone")
+	}
 }
 
 // DeleteUser serves AUTH_DELETE_USER.
@@ -114,6 +128,7 @@ func (s *Service) DeleteUser(_ context.Context, _ *remoting.Call, h *protocol.Us
 	if strings.TrimSpace(h.Username) == "" {
 		return nil, protocol.Errorf(protocol.NoPermission, "username can not be blank")
 	}
+	defer s.warnOfOutdatedAdmin(h.Username)
 	return nil, s.Accounts.Delete(h.Username)
 }
 
