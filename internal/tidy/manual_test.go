@@ -5,6 +5,7 @@ package tidy
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -32,6 +33,18 @@ func TestLinksToTheManualWork(t *testing.T) {
 	for _, problem := range broken {
 		t.Error(problem)
 	}
+}
+
+// conformance/packages checks the real packages too, but is not part of .ci/run.
+func TestThePackagedManualLinksOnlyToPackagedFiles(t *testing.T) {
+	tree := t.TempDir()
+	cmd := exec.Command("sh", "-c", `cp -R conf LICENSE packaging/README.md "$0" && sh packaging/manual "$0"`, tree)
+	cmd.Dir = moduleRoot(t)
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	broken, err := links.Broken(os.DirFS(tree))
+	require.NoError(t, err)
+	require.Empty(t, broken)
 }
 
 func TestReadmeIsShort(t *testing.T) {
