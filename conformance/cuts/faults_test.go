@@ -7,6 +7,8 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -87,6 +89,7 @@ func TestALostMachineCostsTheTail(t *testing.T) {
 	h := w.record(master)
 	defer h.end()
 	testkit.Eventually(t, func() bool { return len(h.acknowledged()) > 100 }, "messages are acknowledged")
+	testkit.Eventually(t, w.machines[slave].hasSavedTopic, "the slave has the topic, which is replicated asynchronously too")
 	w.Cut(master, slave)
 	h.awaitAcks(t, 101, "the master accepts sends without its slave")
 	acked := h.end()
@@ -123,6 +126,17 @@ func TestALostMachineCostsTheTail(t *testing.T) {
 	}
 	require.Positive(t, lost)
 	t.Logf("%d of %d acknowledged messages were lost with the machine", lost, len(acked))
+}
+
+// hasSavedTopic reports whether the Broker would still have the senders' topic after a kill.
+func (m *machine) hasSavedTopic() bool {
+	for _, file := range []string{"topics.json", "topics.json.journal"} {
+		text, err := os.ReadFile(filepath.Join(m.store(), "config", file))
+		if err == nil && bytes.Contains(text, []byte(`"`+topic+`"`)) {
+			return true
+		}
+	}
+	return false
 }
 
 // maxOffset returns the end offset of a Broker's commit log.
