@@ -10,11 +10,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 )
 
@@ -27,7 +24,7 @@ const (
 var ports = struct {
 	sync.Mutex
 	next    int
-	claimed []*os.File // lock files, kept open until the process exits
+	claimed []*net.UDPConn // kept open until the process exits
 }{next: firstPort + portStep*rand.IntN((lastPort-firstPort)/portStep)}
 
 // FreePort returns a free port that this process has not returned before. The ports at -2 (VIP) and +1 (HA) are free
@@ -59,22 +56,14 @@ func FreeAddr(t testing.TB) string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
-// claimPort reserves a port with a lock file until this process exits, so that concurrent test processes do not choose the
-// same port. Without a lock file it returns true, and only portIsFree applies.
+// claimPort reserves a TCP port by binding the UDP port with the same number until this process exits, so that concurrent
+// test processes do not choose the same port. Unlike a lock file, that also works between different users.
 func claimPort(port int) bool {
-	dir := filepath.Join(os.TempDir(), "rocketd-test-ports")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return true
-	}
-	file, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(port)), os.O_CREATE|os.O_RDWR, 0o644)
+	claim, err := net.ListenUDP("udp4", &net.UDPAddr{Port: port})
 	if err != nil {
-		return true
-	}
-	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = file.Close() // another process holds the lock
 		return false
 	}
-	ports.claimed = append(ports.claimed, file)
+	ports.claimed = append(ports.claimed, claim)
 	return true
 }
 
