@@ -11,6 +11,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -22,6 +23,7 @@ import (
 	"rocketd/broker/ha"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/rpc"
+	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -42,7 +44,22 @@ const (
 	dialbackTimeout = 2 * time.Second
 	// dialbackBackoff is how long an address is not dialed after a timeout, so that a firewall does not delay every sync.
 	dialbackBackoff = 5 * time.Second
+	// maxDialbackAddrs limits the remembered addresses, because a sender chooses its broker id and can claim a port.
+	maxDialbackAddrs = 256
 )
+
+// dialbackCache remembers the results of dialbacks.
+type dialbackCache struct {
+	verified *ttlcache.Cache[int64, string] // addresses by broker id, so that a repeated dialback needs no NameServer; never expire
+	timedOut *ttlcache.Cache[string, struct{}]
+}
+
+func newDialbackCache(clock clockwork.Clock) dialbackCache {
+	return dialbackCache{
+		verified: ttlcache.New[int64, string](clock, 0, maxDialbackAddrs),
+		timedOut: ttlcache.New[string, struct{}](clock, dialbackBackoff, maxDialbackAddrs),
+	}
+}
 
 // replicaCredentials returns the credentials with which a Broker requests passwords.
 func replicaCredentials(cfg *Config) remoting.Credentials {
@@ -79,14 +96,18 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials", err)
 	}
 	version, _, _ := m.versions.current()
-	if fromSlave && m.masked.record(m.ha.Slaves(), sender, haAddr, version, err != nil) {
+	result := verification{host: sender, haAddr: haAddr, accessKey: accessKey, err: err}
+	if fromSlave && m.masked.record(m.ha.Slaves(), result, version) {
 		m.Log.Warn().Err(err).Str("slave", sender).Msg("failed to verify the replica's signature, so it gets no passwords; " +
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials")
 	}
 	return err == nil, nil
 }
 
-var errUnsigned = errors.New("the request is not signed with a replica's key")
+var (
+	errUnsigned    = errors.New("the request is not signed with a replica's key")
+	errOtherSigner = errors.New("has not signed the request")
+)
 
 // verifySignature returns nil if the replica that req names has signed it. host is where req came from.
 func (m *Manager) verifySignature(ctx context.Context, host string, req *protocol.Command) error {
@@ -102,7 +123,7 @@ func (m *Manager) verifySignature(ctx context.Context, host string, req *protoco
 	if addr == "" {
 		return errors.New("no NameServer lists brokerId " + number)
 	}
-	if at, ok := m.dialbackTimeouts.Load(addr); ok && m.Clock.Since(at.(time.Time)) < dialbackBackoff {
+	if _, ok := m.dialbacks.timedOut.Get(addr); ok {
 		return errors.New(addr + " has not responded")
 	}
 	start := m.Clock.Now()
@@ -110,7 +131,7 @@ func (m *Manager) verifySignature(ctx context.Context, host string, req *protoco
 	defer cancel()
 	err = m.dialBack(ctx, id, addr, req)
 	if err != nil && m.Clock.Since(start) >= dialbackTimeout {
-		m.dialbackTimeouts.Store(addr, m.Clock.Now())
+		m.dialbacks.timedOut.Put(addr, struct{}{})
 	}
 	return err
 }
@@ -124,13 +145,13 @@ func (m *Manager) dialBack(ctx context.Context, id int64, addr string, req *prot
 	}
 	resp, err := m.Cluster.Call(ctx, addr, query)
 	if err == nil && string(resp.Body) != "true" {
-		err = errors.New(addr + " has not signed the request")
+		err = fmt.Errorf("%s %w", addr, errOtherSigner)
 	}
 	if err != nil {
-		m.verifiedAddrs.Delete(id) // the replica may have moved
+		m.dialbacks.verified.Remove(id) // the replica may have moved
 		return err
 	}
-	m.verifiedAddrs.Store(id, addr)
+	m.dialbacks.verified.Put(id, addr)
 	return nil
 }
 
@@ -141,8 +162,8 @@ func (m *Manager) replicaAddr(ctx context.Context, id int64, claimed string) str
 	if id == 0 && m.slave != nil {
 		return m.slave.masterAddr()
 	}
-	if addr, ok := m.verifiedAddrs.Load(id); ok {
-		return addr.(string)
+	if addr, _ := m.dialbacks.verified.GetStale(id); addr != "" {
+		return addr
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, replicaLookupTimeout)
 	defer cancel()

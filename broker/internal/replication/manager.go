@@ -144,12 +144,11 @@ type node struct {
 	leases         leaseState
 	online         chan struct{} // closed when the Broker may deliver messages and register with the NameServers
 
-	credentials      remoting.Credentials // cfg.Credentials, or else a random key (dialback.go)
-	verifiedAddrs    sync.Map             // the address by broker id, so that a repeated dialback needs no NameServer
-	dialbackTimeouts sync.Map             // the time of the last timeout by address
-	masked           maskedSlaves
-	lacksPasswords   atomic.Bool // the master masked the passwords in this slave's last sync
-	accountsOnSlave  atomic.Bool // a slave has provided all lost files except the accounts
+	credentials     remoting.Credentials // cfg.Credentials, or else a random key (dialback.go)
+	dialbacks       dialbackCache
+	masked          maskedSlaves
+	lacksPasswords  atomic.Bool // the master masked the passwords in this slave's last sync
+	accountsOnSlave atomic.Bool // a slave has provided all lost files except the accounts
 
 	lightOffsetsWarning sync.Once // see warnOfMissingLightOffsets
 }
@@ -172,6 +171,7 @@ type Manager struct {
 // New returns a Manager without doing I/O. epoch is nil without automatic failover.
 func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker(), credentials: replicaCredentials(&cfg)}
+	n.dialbacks = newDialbackCache(n.Clock)
 	m := &Manager{node: n, createdMs: n.Clock.Now().UnixMilli()}
 	n.tables = m.replicatedTables()
 	n.ha = ha.NewMaster(replicableLog{n}, n.haSettings, n.Clock, n.HALog, func() {
