@@ -11,7 +11,7 @@ import (
 
 // A password may contain unescaped delimiters, which net/url would reject or misread, so it extends to the last @.
 var (
-	urlKey      = regexp.MustCompile(`(?i)(url|endpoint|target|domain)$`)
+	urlKey      = regexp.MustCompile(`(?i)(url|endpoint|target|domain|namesrvAddr)$`)
 	urlScheme   = regexp.MustCompile(`^\W*\w+://`)
 	urlUserInfo = regexp.MustCompile(`://\S*@`)
 )
@@ -40,5 +40,5 @@ func hideInURL(key, value string) string {
 // HasURLSecret reports whether a key=value pair, or other text, has a URL with a part that Hide masks or has masked.
 func HasURLSecret(text string) bool {
 	key, value, _ := strings.Cut(text, "=")
-	return urlUserInfo.MatchString(text) || urlKey.MatchString(key) && strings.Contains(hideInURL(key, value), "******")
+	return urlUserInfo.MatchString(text) || (urlKey.MatchString(key) && strings.Contains(hideInURL(key, value), "******"))
 }

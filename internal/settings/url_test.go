@@ -28,5 +28,7 @@ func TestS12CredentialsInAURLAreMasked(t *testing.T) {
 		require.Equal(t, value == want, Unchanged(&cfg, "archiveUrl", value), "an update must not confirm a password")
 	}
 	require.Equal(t, "http://******@host", Hide("namesrvAddr", "http://me:pw@host"))
+	require.Equal(t, "******@host/?******", Hide("namesrvAddr", "me:pw@host/?token=pw"))
+	require.Equal(t, "a:9876;[::1]:9876", Hide("namesrvAddr", "a:9876;[::1]:9876"))
 	require.Equal(t, "1@a:1;2@b:1", Hide("electionVoters", "1@a:1;2@b:1"))
 }
