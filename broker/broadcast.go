@@ -42,6 +42,9 @@ func (b *Broker) newPositions(clientsFile, lossFile *table.File) *position.Track
 		AwaitOffsets: func() error { return b.replication.AwaitOffsets(context.Background()) },
 		IsMaster:     func() bool { return b.replication.AcceptsWrites() },
 		LogStart:     func() int64 { return b.store.Marks().Min },
+		IsRecent: func(phyOffset int64) bool {
+			return isRecent(b.store, phyOffset, b.cfg.Load().AccessMessageInMemoryMaxRatio)
+		},
 		ReadsFromSlave: func(name string, phyOffset int64) bool {
 			group, ok := b.groups.Get(name)
 			return ok && b.suggestedBrokerID(b.cfg.Load(), group, phyOffset) != 0

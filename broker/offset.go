@@ -19,6 +19,7 @@ import (
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/store"
 )
 
 // storedOffset is the response header of QUERY_CONSUMER_OFFSET. As in Java, it is empty if the group has no offset.
@@ -27,7 +28,7 @@ type storedOffset struct {
 }
 
 // queryConsumerOffset returns a group's committed offset. A group without one gets the start offset recorded when it
-// subscribed, or 0 if the queue's first message is still in memory. Otherwise, and always with CONSUME_FROM_TIMESTAMP,
+// subscribed, or 0 if the queue's first message is recent. Otherwise, and always with CONSUME_FROM_TIMESTAMP,
 // the response is QueryNotFound and the client chooses where to start. Tools send setZeroIfNotFound=false to get only a
 // committed offset. Java 5.0.0 consumers send it too, so a member of the group still gets the start offset.
 // Deviation: LEDGER.md, slave-start-offset.
@@ -62,6 +63,15 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 		c.SetStatus(protocol.QueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 	}
 	return &storedOffset{}, nil
+}
+
+// javaMemoryBytes is the default heap of a Java Broker, and so the least memory of the machine that rocketd replaces.
+const javaMemoryBytes = 8 << 30
+
+// isRecent reports whether a message is within memoryPercent of memory from the end of the commit log. Less memory than Java
+// needs must not make new groups skip more messages. Deviation: LEDGER.md, offset-in-memory.
+func isRecent(s *store.Store, phyOffset int64, memoryPercent int) bool {
+	return s.InMemory(phyOffset) || s.Marks().Appended-phyOffset <= javaMemoryBytes/100*int64(memoryPercent)
 }
 
 func (b *Broker) isGroupMember(c *remoting.Call, name string) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 	"rocketd/vfs"
 )
 
@@ -48,6 +49,20 @@ func (w *testConn) makeTopic(queues int) {
 	w.t.Helper()
 	fields := fmt.Sprintf("topic=T defaultTopic=TBW102 readQueueNums=%d writeQueueNums=%d perm=6 topicFilterType=SINGLE_TAG topicSysFlag=0 order=false", queues, queues)
 	require.Equal(w.t, protocol.Success, w.call(protocol.UpdateAndCreateTopic, fields, "").Code)
+}
+
+func TestLittleMemoryDoesNotMakeANewGroupSkipMessages(t *testing.T) {
+	network := new(remotingtest.Network)
+	deps := Deps{FS: vfs.NewMem(), Clock: clockwork.NewRealClock(), Listen: network.Listen, Dial: network.Dial, Host: Host{MemoryBytes: 1 << 10}}
+	b := startBroker(t, network, deps, nil)
+	w := dial(t, b, "10911")
+	w.makeTopic(1)
+	for range 20 {
+		w.sendTo(0)
+	}
+	require.False(t, b.store.InMemory(0))
+	w.beat(protocol.ConsumeFromLastOffset)
+	require.Equal(t, "0", w.startOffset(protocol.ConsumeFromLastOffset, 0))
 }
 
 // A group receives every message sent after it subscribed, however late its client requests the offset.

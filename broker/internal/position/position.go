@@ -33,7 +33,6 @@ const (
 type Store interface {
 	QueueRange(topic string, queueID int32) (first, end int64, ok bool)
 	TagsCodeAt(topic string, queueID int32, offset int64) (phyOffset int64, size int32, tagsCode int64, ok bool)
-	InMemory(phyOffset int64) bool
 	OffsetFrom(topic string, queueID int32, phyOffset int64) int64
 }
 
@@ -57,6 +56,8 @@ type Deps struct {
 	AwaitOffsets func() error                      // waits until Offsets is saved and replicated
 	WakePulls    func(topic string, queueID int32) // wakes the long-polling pulls of a queue
 
+	// IsRecent reports whether a new group still gets a queue whose first message is at a commit log offset.
+	IsRecent func(phyOffset int64) bool
 	// ReadsFromSlave reports whether a group is sent to a slave for the message at a commit log offset.
 	ReadsFromSlave func(group string, phyOffset int64) bool
 }

@@ -27,7 +27,6 @@ type fakeStore struct{ end int64 }
 
 func (s *fakeStore) QueueRange(string, int32) (first, end int64, ok bool)      { return 0, s.end, true }
 func (*fakeStore) TagsCodeAt(string, int32, int64) (int64, int32, int64, bool) { return 0, 0, 0, true }
-func (*fakeStore) InMemory(int64) bool                                         { return false }
 func (*fakeStore) OffsetFrom(_ string, _ int32, phyOffset int64) int64         { return phyOffset / 100 }
 
 type fakePeer struct {
@@ -45,6 +44,7 @@ func newTracker(t *testing.T) (*Tracker, *fakeStore, *clockwork.FakeClock) {
 		Clock: clock, Topics: meta.NewTopics(file("topics")), Offsets: meta.NewOffsets(file("offsets")),
 		Consumers: session.NewConsumers(), ClientsFile: file("clients"), LossFile: file("rewinds"),
 		Settings: func() Settings { return Settings{TrackBroadcasts: true} },
+		IsRecent: func(int64) bool { return false },
 		IsMaster: func() bool { return true },
 		LogStart: func() int64 { return 0 }, WakePulls: func(string, int32) {}, AwaitOffsets: func() error { return nil },
 	})

@@ -81,29 +81,29 @@ func startsAtEnd(consumeFrom, topic string) bool {
 	return !message.IsRetryTopic(topic)
 }
 
-// DefaultStart returns where a new consumer starts now: at 0 if the queue's first message is still in memory,
+// DefaultStart returns where a new consumer starts now: at 0 if the queue's first message is recent,
 // otherwise at the end.
 func (t *Tracker) DefaultStart(topic string, queueID int32) int64 {
-	if end := t.queueEnd(topic, queueID); end > 0 && !t.firstMessageInMemory(topic, queueID) {
+	if end := t.queueEnd(topic, queueID); end > 0 && !t.firstMessageIsRecent(topic, queueID) {
 		return end
 	}
 	return 0
 }
 
-// StartsAtZero reports whether a group without an offset gets offset 0: the queue's first message is still in memory,
+// StartsAtZero reports whether a group without an offset gets offset 0: the queue's first message is recent,
 // and the group does not start at a timestamp.
 func (t *Tracker) StartsAtZero(group, topic string, queueID int32) bool {
 	info, ok := t.deps.Consumers.Group(group)
 	byTime := ok && info.ConsumeFromWhere() == protocol.ConsumeFromTimestamp && !message.IsRetryTopic(topic)
-	return !byTime && t.firstMessageInMemory(topic, queueID)
+	return !byTime && t.firstMessageIsRecent(topic, queueID)
 }
 
-func (t *Tracker) firstMessageInMemory(topic string, queueID int32) bool {
+func (t *Tracker) firstMessageIsRecent(topic string, queueID int32) bool {
 	if first, _, ok := t.store.QueueRange(topic, queueID); !ok || first > 0 {
 		return false
 	}
 	phyOffset, _, _, ok := t.store.TagsCodeAt(topic, queueID, 0)
-	return ok && t.store.InMemory(phyOffset)
+	return ok && t.deps.IsRecent(phyOffset)
 }
 
 // QueuesAdded makes a topic's consumers start at the first message of its new queues. from is the first new queue id.
