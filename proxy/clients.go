@@ -93,6 +93,14 @@ func (who *caller) hasUniqueID() bool {
 	return false
 }
 
+// sdk returns the language of the caller's client library. The Node.js client reports HTTP.
+func (who *caller) sdk() protocol.Language {
+	if who.language == protocol.LangHTTP {
+		return protocol.LangNodeJS
+	}
+	return who.language
+}
+
 func (who *caller) ip() netip.Addr {
 	at, _ := netip.ParseAddrPort(who.conn.Remote)
 	return at.Addr().Unmap()
@@ -269,14 +277,15 @@ func (c *client) lastHeartbeat() (topics []string, beat []byte, err error) {
 // streamClosed handles the end of a Telemetry stream. The client stays registered unless there are too many clients.
 func (s *Server) streamClosed(c *client, out *outbox) {
 	if s.clients.count() > maxClients {
-		s.unregisterIf(c, func() bool { return c.isNewestStream(out) })
+		s.unregisterIf(c, func() bool { return c.newestOutbox() == out })
 	}
 }
 
-func (c *client) isNewestStream(out *outbox) bool {
+// newestOutbox returns nil if the client has not opened a Telemetry stream.
+func (c *client) newestOutbox() *outbox {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.out == out
+	return c.out
 }
 
 func (c *client) setOutbox(out *outbox) {

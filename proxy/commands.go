@@ -76,9 +76,7 @@ func (p *pendingCommands) end(nonce string) {
 
 // sendCommand queues a command on the client's newest Telemetry stream.
 func (c *client) sendCommand(cmd *v2.TelemetryCommand) error {
-	c.mu.Lock()
-	out := c.out
-	c.mu.Unlock()
+	out := c.newestOutbox()
 	if out == nil {
 		return remoting.ErrClosed
 	}
@@ -102,7 +100,7 @@ func (c *client) checkTransaction(req *protocol.Command) error {
 	if err != nil {
 		return err
 	}
-	half, err := c.server.decodeMessage(req.Body)
+	half, err := c.decodeMessage(req.Body)
 	if err != nil {
 		return err
 	}
@@ -165,7 +163,7 @@ func (c *client) runningInfo(ctx context.Context, req *protocol.Command) (*proto
 
 // consumeDirectly makes a push consumer process a message that an admin tool has chosen.
 func (c *client) consumeDirectly(ctx context.Context, req *protocol.Command) (*protocol.Command, error) {
-	m, err := c.server.decodeMessage(req.Body)
+	m, err := c.decodeMessage(req.Body)
 	if err != nil {
 		return nil, err
 	}

@@ -18,24 +18,30 @@ import (
 	"rocketd/internal/publish"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/remoting"
 )
 
-// decodeMessage converts a commit log record to a gRPC message.
-func (f *Server) decodeMessage(record []byte) (*v2.Message, error) {
+// decodeMessage converts a commit log record to a gRPC message for the client's Telemetry stream.
+func (c *client) decodeMessage(record []byte) (*v2.Message, error) {
+	out := c.newestOutbox()
+	if out == nil {
+		return nil, remoting.ErrClosed
+	}
 	var m message.Message
 	if err := message.DecodeRecord(record, &m); err != nil {
 		return nil, err
 	}
-	return toGRPCMessage(&m, m.Topic), nil
+	return toGRPCMessage(&out.reader, &m, m.Topic)
 }
 
 // toGRPCMessage converts m and reports it under topic, because a redelivered message is stored in a retry topic.
 // Invalid UTF-8 in properties is replaced, since protobuf strings cannot carry it.
-func toGRPCMessage(m *message.Message, topic string) *v2.Message {
-	all, body, encoding := message.ParseProperties(strings.ToValidUTF8(m.Properties, "\ufffd")), m.Body, v2.Encoding_IDENTITY
-	if m.SysFlag&message.FlagCompressed != 0 {
-		body, encoding = toGzip(body)
+func toGRPCMessage(who *caller, m *message.Message, topic string) (*v2.Message, error) {
+	body, encoding, err := bodyFor(who, m)
+	if err != nil {
+		return nil, err
 	}
+	all := message.ParseProperties(strings.ToValidUTF8(m.Properties, "\ufffd"))
 	system := &v2.SystemProperties{
 		MessageId: cmp.Or(all[message.PropUniqKey], m.MsgID), MessageType: typeOf(all), BodyEncoding: encoding,
 		BodyDigest:    &v2.Digest{Type: v2.DigestType_MD5, Checksum: checksum(body)},
@@ -62,7 +68,7 @@ func toGRPCMessage(m *message.Message, topic string) *v2.Message {
 			delete(all, name)
 		}
 	}
-	return &v2.Message{Topic: &v2.Resource{Name: topic}, UserProperties: all, SystemProperties: system, Body: body}
+	return &v2.Message{Topic: &v2.Resource{Name: topic}, UserProperties: all, SystemProperties: system, Body: body}, nil
 }
 
 func checksum(body []byte) string {

@@ -127,7 +127,7 @@ type rawClient struct {
 	id   string
 	conn *grpc.ClientConn
 
-	language string
+	language, version string
 }
 
 // tester is a test, or one run of a property test.
@@ -142,14 +142,14 @@ func dial(t tester, endpoint, id string, options ...grpc.DialOption) *rawClient 
 	conn, err := grpc.NewClient(endpoint, append(defaults, options...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	return &rawClient{v2.NewMessagingServiceClient(conn), t, id, conn, "OTHER"}
+	return &rawClient{v2.NewMessagingServiceClient(conn), t, id, conn, "OTHER", "5.2.0"}
 }
 
 // ctx returns a context for a call, with the metadata that clients send.
 func (r *rawClient) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	r.t.Cleanup(cancel)
-	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", r.id, "x-mq-language", r.language, "x-mq-client-version", "5.2.0")
+	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", r.id, "x-mq-language", r.language, "x-mq-client-version", r.version)
 }
 
 func resource(name string) *v2.Resource { return &v2.Resource{Name: name} }

@@ -14,18 +14,28 @@ import (
 )
 
 const (
-	// safeBodySize is the body size that every client accepts: gRPC's default limit of 4 MiB minus room for metadata.
-	safeBodySize = 4<<20 - 32<<10
+	// defaultReceiveLimit is gRPC's default limit on the size of a received message.
+	defaultReceiveLimit = 4 << 20
+	// safeBodySize is the body size that every client accepts. It leaves room for metadata.
+	safeBodySize = defaultReceiveLimit - 32<<10
 	// rejectionWindow is how long the Proxy waits for a client to cancel after an oversized response.
 	rejectionWindow = time.Second
 )
 
-// noReceiveLimit lists the languages whose official clients accept messages of any size.
-var noReceiveLimit = map[protocol.Language]bool{protocol.LangJava: true, protocol.LangGo: true, protocol.LangCPP: true, protocol.LangPython: true}
+// acceptsAnySize reports whether the caller is an official client that lifts defaultReceiveLimit.
+func (who *caller) acceptsAnySize() bool {
+	switch who.sdk() {
+	case protocol.LangJava, protocol.LangCPP, protocol.LangPython:
+		return true
+	case protocol.LangGo:
+		return who.version >= "5.1.4"
+	}
+	return false
+}
 
 // awaitRejection keeps the stream open briefly after an oversized message, and fails if the client cancels it.
 func awaitRejection(ctx context.Context, messages []delivery) error {
-	if noReceiveLimit[callerOf(ctx).language] || !slices.ContainsFunc(messages, func(m delivery) bool { return m.large }) {
+	if callerOf(ctx).acceptsAnySize() || !slices.ContainsFunc(messages, func(m delivery) bool { return m.large }) {
 		return nil
 	}
 	wait := rejectionWindow

@@ -65,14 +65,7 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	}
 	err = stream.Send(receiveStatus(err))
 	for i := 0; i < len(messages) && err == nil; i++ {
-		converted := toGRPCMessage(&messages[i].Message, r.topic)
-		messages[i].large = len(converted.Body) >= safeBodySize // the gzip body can be larger than the stored one
-		handle := messages[i].receipt.String()
-		converted.SystemProperties.ReceiptHandle = &handle
-		if r.lite { // a remoting producer can address a lite topic without the property __LITE_TOPIC
-			converted.SystemProperties.LiteTopic = new(strings.ToValidUTF8(messages[i].receipt.liteTopic, "\ufffd"))
-		}
-		err = stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: converted}})
+		err = r.sendMessage(stream, &messages[i])
 	}
 	if err == nil {
 		err = stream.Send(s.deliveryTimestamp())
@@ -91,6 +84,22 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		}
 	}
 	return err
+}
+
+// sendMessage writes one message of the response.
+func (r *receiveCall) sendMessage(stream v2.MessagingService_ReceiveMessageServer, m *delivery) error {
+	converted, charged, err := r.convert(stream.Context(), m)
+	if err != nil {
+		return err
+	}
+	if charged > 0 {
+		defer callerOf(stream.Context()).conn.Backlog.Add(-charged)
+	}
+	converted.SystemProperties.ReceiptHandle = new(m.receipt.String())
+	if r.lite { // a remoting producer can address a lite topic without the property __LITE_TOPIC
+		converted.SystemProperties.LiteTopic = new(strings.ToValidUTF8(m.receipt.liteTopic, "\ufffd"))
+	}
+	return stream.Send(&v2.ReceiveMessageResponse{Content: &v2.ReceiveMessageResponse_Message{Message: converted}})
 }
 
 // receiveStatus is the first response of a receive call.

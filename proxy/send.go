@@ -159,7 +159,7 @@ func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m
 		h.BornTimestampMs = born.AsTime().UnixMilli()
 	}
 	h.Logical = &physicalQueue
-	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, m.Body)
+	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, bodyToStore(m.Message))
 	if err != nil {
 		return nil, err
 	}

@@ -10,12 +10,14 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -61,6 +63,8 @@ type Server struct {
 	sends, receives roundRobin
 	liteAdds        *rate.Limiter  // limits new lite subscriptions
 	warnings        zerolog.Logger // rate limited, for events that a client can repeat
+
+	decompressions *semaphore.Weighted // limits the bodies being decompressed, which no backlog counts yet
 
 	tasks         sync.WaitGroup  // work that outlives the call that started it
 	shutdown      context.Context // canceled when shutdown begins
@@ -113,6 +117,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 	}
 	s.shutdown, s.beginShutdown = context.WithCancelCause(context.Background())
+	s.decompressions = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
 	s.rejections = s.newRecorder()
 	s.relay = s.newRelay(limiter)
 	s.transport = transport.New(transport.Config{

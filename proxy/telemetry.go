@@ -36,6 +36,7 @@ type backlog interface {
 type outbox struct {
 	stream  v2.MessagingService_TelemetryServer
 	backlog backlog
+	reader  caller // the language and version of the client
 
 	mu      sync.Mutex
 	waiting []*v2.TelemetryCommand
@@ -103,7 +104,9 @@ func (o *outbox) isClosed() bool {
 // reconnect.
 func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	ctx := stream.Context()
-	out := newOutbox(stream, callerOf(ctx).conn.Backlog)
+	who := callerOf(ctx)
+	out := newOutbox(stream, who.conn.Backlog)
+	out.reader = caller{language: who.language, version: who.version}
 	listener := s.register(s.client(ctx))
 	defer s.streamClosed(listener, out)
 	defer out.close()

@@ -63,6 +63,18 @@ func (b *Backlog) TryAdd(bytes int64) bool {
 	return true
 }
 
+// CanGrow reports whether a response that already holds some bytes may add more. It applies the limits of TryAdd to the
+// other responses only, so that a response never waits for itself.
+func (b *Backlog) CanGrow(held int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	connection, total := b.bytes-held, b.budget.bytes.Load()-held
+	if connection <= freeBytes {
+		return total < b.budget.limit
+	}
+	return connection < b.budget.limit/4 && total < b.budget.limit/2
+}
+
 func (b *Backlog) addLocked(bytes int64) {
 	if b.closed {
 		return
