@@ -18,6 +18,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"rocketd/access"
+	"rocketd/internal/run"
 )
 
 // isMessaging reports whether a method belongs to RocketMQ's API. Health checks and reflection need no credentials.
@@ -120,7 +121,8 @@ type checkedStream struct {
 func (cs *checkedStream) Context() context.Context { return cs.ctx }
 
 func (cs *checkedStream) RecvMsg(req any) error {
-	if err := cs.ServerStream.RecvMsg(req); err != nil {
+	cs.rejected = nil // a handler that reads on has reported it
+	if err := cs.read(req); err != nil {
 		return err
 	}
 	if cs.server.guard() != nil {
@@ -129,6 +131,22 @@ func (cs *checkedStream) RecvMsg(req any) error {
 	}
 	cs.req, cs.rejected = req, cs.server.admit(cs.ctx, req)
 	return cs.rejected
+}
+
+// read waits for the next request. Shutdown interrupts that on a Telemetry stream without canceling its context, because
+// gRPC would then end the stream with CANCELLED instead of the handler's status.
+func (cs *checkedStream) read(req any) error {
+	if cs.method != v2.MessagingService_Telemetry_FullMethodName {
+		return cs.ServerStream.RecvMsg(req)
+	}
+	result := make(chan error, 1)
+	run.Spawn("telemetry reader", func() { result <- cs.ServerStream.RecvMsg(req) }) // ends with the stream at the latest
+	select {
+	case err := <-result:
+		return err
+	case <-cs.server.shutdown.Done():
+		return errStopping
+	}
 }
 
 // SendMsg records a receive that has failed. Other goroutines send on a Telemetry stream, so it reads no field for those.

@@ -173,11 +173,10 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	return errors.Join(g.Wait(), s.Brokers.Close())
 }
 
-// beginCall identifies the caller, and makes shutdown cancel long-lived streams. An interceptor's context cannot
-// interrupt a blocked Recv.
+// beginCall identifies the caller, and makes shutdown cancel health watches.
 func (s *Server) beginCall(ctx context.Context, call *tap.Info) (context.Context, error) {
 	ctx = withCaller(ctx, call.Header)
-	if name := call.FullMethodName; name != v2.MessagingService_Telemetry_FullMethodName && name != grpc_health_v1.Health_Watch_FullMethodName {
+	if call.FullMethodName != grpc_health_v1.Health_Watch_FullMethodName {
 		return ctx, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -186,7 +185,7 @@ func (s *Server) beginCall(ctx context.Context, call *tap.Info) (context.Context
 	return ctx, nil
 }
 
-// stop cancels long polls and streams, waits up to drainTimeout for responses to be written, and closes connections.
+// stop ends long polls and streams, waits up to drainTimeout for responses to be written, and closes connections.
 func (s *Server) stop() {
 	defer close(s.stopped)
 	s.beginShutdown(backend.ErrShutdown)

@@ -35,7 +35,8 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 		return err
 	}
 	if running {
-		if err := s.sendHeartbeat(ctx, c, topics, beat); err != nil {
+		// An outage must not end the stream, which some clients reopen late or never. The next heartbeat registers the client.
+		if err := s.sendHeartbeat(ctx, c, topics, beat); err != nil && !isOutage(err) {
 			return err
 		}
 	}
@@ -45,6 +46,11 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 	}
 	c.mu.Unlock()
 	return out.put(&v2.TelemetryCommand{Status: statusOK(), Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+}
+
+// isOutage reports whether a request has failed because the Broker is down or overloaded.
+func isOutage(err error) bool {
+	return !rpc.Rejected(err) || rpc.Rejected(err, protocol.SystemBusy, protocol.ServiceNotAvailable)
 }
 
 // heartbeatOf converts settings to a HEART_BEAT body. A producer's groups are named after its topics.

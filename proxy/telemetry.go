@@ -6,6 +6,7 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"rocketd/internal/run"
+	"rocketd/protocol"
 )
 
 // maxOutbox limits the commands queued for a client that is not reading.
@@ -24,6 +26,8 @@ const maxOutbox = 256
 var (
 	errOutboxFull   = errors.New("proxy: too many commands are queued for the client")
 	errOutboxClosed = errors.New("proxy: the client has closed its Telemetry stream")
+	errCommandSize  = errors.New("proxy: the command exceeds the client's limit of 4 MiB")
+	errStopping     = grpcstatus.Error(codes.Unavailable, "the Proxy is shutting down")
 )
 
 // backlog counts the bytes that a client has not read yet. transport.Backlog implements it.
@@ -41,6 +45,7 @@ type outbox struct {
 	mu      sync.Mutex
 	waiting []*v2.TelemetryCommand
 	writing bool
+	used    bool
 	closed  bool
 	written sync.Cond // signaled when writing becomes false
 }
@@ -52,6 +57,10 @@ func newOutbox(stream v2.MessagingService_TelemetryServer, b backlog) *outbox {
 }
 
 func (o *outbox) put(cmd *v2.TelemetryCommand) error {
+	size := proto.Size(cmd)
+	if size > defaultReceiveLimit && !o.reader.acceptsAnySize() { // it would break the stream
+		return errCommandSize
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
@@ -60,8 +69,8 @@ func (o *outbox) put(cmd *v2.TelemetryCommand) error {
 	case len(o.waiting) >= maxOutbox || o.backlog.CheckOverload() != nil:
 		return errOutboxFull
 	}
-	o.backlog.Add(int64(proto.Size(cmd)))
-	o.waiting = append(o.waiting, cmd)
+	o.backlog.Add(int64(size))
+	o.waiting, o.used = append(o.waiting, cmd), true
 	if !o.writing {
 		o.writing = true
 		run.Spawn("telemetry", o.write)
@@ -100,8 +109,14 @@ func (o *outbox) isClosed() bool {
 	return o.closed
 }
 
-// Telemetry serves a client's settings and command stream until the client closes it. Ending it earlier causes a
-// reconnect.
+// isUsed reports whether a command has been queued, so that the client gets the stream's response headers.
+func (o *outbox) isUsed() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.used
+}
+
+// Telemetry serves a client's settings and command stream until the client closes it or the server stops.
 func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	ctx := stream.Context()
 	who := callerOf(ctx)
@@ -109,32 +124,55 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	out.reader = caller{language: who.language, version: who.version}
 	listener := s.register(s.client(ctx))
 	defer s.streamClosed(listener, out)
-	defer out.close()
 	listener.setOutbox(out) // the Python client opens a new stream minutes before it sends its settings
+	err := s.serveCommands(stream, out)
+	stopping := errors.Is(err, errStopping)
+	// The Rust client 5.0.0 loops forever, and stalls its application, if an error status follows a response.
+	if errors.Is(err, io.EOF) || (out.isUsed() && (stopping || who.sdk() == protocol.LangRust)) {
+		return nil
+	}
+	return err
+}
+
+// serveCommands handles the client's commands, closes out, and returns the reason to end the stream.
+func (s *Server) serveCommands(stream v2.MessagingService_TelemetryServer, out *outbox) error {
+	defer out.close()
 	for {
 		cmd, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
 		ctx := stream.Context()
-		c := s.client(ctx)
-		switch command := cmd.GetCommand().(type) {
-		case *v2.TelemetryCommand_Settings:
-			if err = s.applySettings(ctx, c, command.Settings, out); err != nil && ctx.Err() == nil {
-				s.recordStatus(ctx, "Telemetry", cmd, statusOf(err)) // the Java client reports only "Stream is already completed"
-			}
-		case *v2.TelemetryCommand_ThreadStackTrace:
-			c.pending.resolve(command.ThreadStackTrace.GetNonce(), cmd)
-		case *v2.TelemetryCommand_VerifyMessageResult:
-			c.pending.resolve(command.VerifyMessageResult.GetNonce(), cmd)
+		if err == nil {
+			err = s.handleCommand(ctx, cmd, out)
+		} else if _, denied := errors.AsType[*statusError](err); !denied || !out.outlivesFailures() {
+			return err // the interceptor reports a denial
 		}
-		if err != nil {
+		if err == nil {
+			continue
+		}
+		s.recordStatus(ctx, "Telemetry", cmd, statusOf(err)) // the Java client reports only "Stream is already completed"
+		if !out.outlivesFailures() {
 			return telemetryError(err)
 		}
+		_ = out.put(&v2.TelemetryCommand{Status: statusOf(err)}) // clients only log it
 	}
+}
+
+// outlivesFailures reports whether the stream stays open when a command fails. The C# and Rust clients do not replace a
+// stream that has ended, and would get no more transaction checks. An error before any response fails Rust's start.
+func (o *outbox) outlivesFailures() bool {
+	return o.reader.sdk() == protocol.LangDotNet || (o.reader.sdk() == protocol.LangRust && o.isUsed())
+}
+
+func (s *Server) handleCommand(ctx context.Context, cmd *v2.TelemetryCommand, out *outbox) error {
+	c := s.client(ctx)
+	switch command := cmd.GetCommand().(type) {
+	case *v2.TelemetryCommand_Settings:
+		return s.applySettings(ctx, c, command.Settings, out)
+	case *v2.TelemetryCommand_ThreadStackTrace:
+		c.pending.resolve(command.ThreadStackTrace.GetNonce(), cmd)
+	case *v2.TelemetryCommand_VerifyMessageResult:
+		c.pending.resolve(command.VerifyMessageResult.GetNonce(), cmd)
+	}
+	return nil
 }
 
 // telemetryError converts the failure of a client's command to the gRPC error that ends the stream.
