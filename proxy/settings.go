@@ -18,6 +18,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/rpc"
+	"rocketd/internal/run"
 	"rocketd/protocol"
 )
 
@@ -45,7 +46,31 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 		c.settings, c.inferred, c.heartbeat, c.topics, c.out = settings, nil, beat, topics, out
 	}
 	c.mu.Unlock()
-	return out.put(&v2.TelemetryCommand{Status: statusOK(), Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+	if out.reader.sdk() == protocol.LangNodeJS && len(topics) > 1 {
+		out.repeatOnce.Do(func() { s.tasks.Go(func() { c.repeatSettings(ctx, out) }) })
+	}
+	return out.put(settingsCommand(settings))
+}
+
+func settingsCommand(settings *v2.Settings) *v2.TelemetryCommand {
+	return &v2.TelemetryCommand{Status: statusOK(), Command: &v2.TelemetryCommand_Settings{Settings: settings}}
+}
+
+// settingsRepeats lists the pauses between the repetitions of a Node.js client's settings.
+var settingsRepeats = [...]time.Duration{100 * time.Millisecond, 400 * time.Millisecond, 2 * time.Second, 5 * time.Second, 20 * time.Second}
+
+// repeatSettings completes the startup of the Node.js client, which sends its settings after its first topic route, but
+// starts to wait for the response only after its last. Another Proxy may serve the routes, so this one cannot tell
+// when that is. Deviation: LEDGER.md, grpc-telemetry.
+func (c *client) repeatSettings(ctx context.Context, out *outbox) {
+	for _, pause := range settingsRepeats {
+		run.Sleep(ctx, wall, pause)
+		settings := c.currentSettings()
+		if ctx.Err() != nil || settings == nil {
+			return
+		}
+		_ = out.put(settingsCommand(settings)) // the next repetition retries
+	}
 }
 
 // isOutage reports whether a request has failed because the Broker is down or overloaded.

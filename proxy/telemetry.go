@@ -42,6 +42,8 @@ type outbox struct {
 	backlog backlog
 	reader  caller // the language and version of the client
 
+	repeatOnce sync.Once // starts client.repeatSettings
+
 	mu      sync.Mutex
 	waiting []*v2.TelemetryCommand
 	writing bool

@@ -147,3 +147,26 @@ func TestOversizedTransactionCheckDoesNotBreakTheStream(t *testing.T) {
 		}
 	})
 }
+
+// The Node.js client misses the settings that arrive before its last topic route.
+func TestSettingsAreRepeatedForNodeClientsWithSeveralTopics(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		endpoint := serveLocal(t, startServers(t))
+		for _, row := range []struct {
+			language string
+			topics   []string
+			repeats  int
+		}{{"HTTP", []string{"a", "b"}, 2}, {"HTTP", []string{"a"}, 0}, {"CPP", []string{"a", "b"}, 0}} {
+			stream := dial(t, endpoint, "producer").openStream(row.language)
+			requireAnnounce(t, v2.Code_OK, stream, row.topics...)
+			time.Sleep(time.Second)
+			require.NoError(t, stream.CloseSend())
+			repeats := 0
+			for cmd, err := stream.Recv(); err == nil; cmd, err = stream.Recv() {
+				require.NotZero(t, cmd.GetSettings().GetPublishing().GetMaxBodySize())
+				repeats++
+			}
+			require.Equal(t, row.repeats, repeats, row)
+		}
+	})
+}
