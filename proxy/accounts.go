@@ -64,6 +64,7 @@ type Accounts struct {
 	keys      remoting.Credentials
 	guard     atomic.Pointer[access.Guard]
 	firstPoll chan struct{}
+	unloaded  *access.Guard // the guard without users that is in effect until a master responds; nil in a dry run
 
 	alternate remoting.Credentials // second internal credentials, set only during a rotation
 	state     *accountsState       // polling state, used only by the Run goroutine
@@ -103,6 +104,9 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 		Authorize: cfg.AuthorizationEnabled, Unsigned: authnWhitelist, Unasked: authzWhitelist,
 		Audit: access.NewAudit(cl.log, wall, access.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun}),
 	})
+	if !cfg.AuthenticationDryRun {
+		a.unloaded = a.Guard()
+	}
 	cl.accounts = a
 	switch {
 	case !cfg.AuthenticationEnabled:
@@ -116,6 +120,17 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 
 // Guard returns the guard with the latest accounts. Use it as Deps.Guard.
 func (a *Accounts) Guard() *access.Guard { return a.guard.Load() }
+
+var errUsersUnavailable = protocol.Errorf(protocol.ServiceNotAvailable,
+	"the Proxy cannot authenticate clients until it has fetched the users from a master; see its proxy.log")
+
+// checkUsersLoaded returns an error if guard rejects every user only because no master has responded yet.
+func (s *Server) checkUsersLoaded(guard *access.Guard) error {
+	if cluster, ok := s.Brokers.(*Cluster); ok && guard != nil && cluster.accounts != nil && guard == cluster.accounts.unloaded {
+		return errUsersUnavailable
+	}
+	return nil
+}
 
 // Asked returns a channel that is closed when the first poll of the Brokers has finished.
 func (a *Accounts) Asked() <-chan struct{} { return a.firstPoll }

@@ -35,10 +35,19 @@ func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2
 		entries[i] = &v2.AckMessageResultEntry{MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(), Status: statusOf(errs[i])}
 	}
 	combined := combinedStatus(entries)
-	if callerOf(ctx).language == protocol.LangGo && isTemporary(combined.Code) { // its simple consumer ignores the status
-		return nil, grpcstatus.Error(codes.Internal, combined.Message)
+	if err := goAckError(ctx, combined); err != nil {
+		return nil, err
 	}
 	return &v2.AckMessageResponse{Status: status(combined.Code, combined.Code.String()), Entries: entries}, nil
+}
+
+// goAckError returns a gRPC error for a temporary failure if the caller is the Go client, whose simple consumer ignores
+// the status of an acknowledgement.
+func goAckError(ctx context.Context, result *v2.Status) error {
+	if callerOf(ctx).language == protocol.LangGo && isTemporary(result.Code) {
+		return grpcstatus.Error(codes.Internal, result.Message)
+	}
+	return nil
 }
 
 // withReceipt calls do with a message's latest receipt, which renewals may have changed. If do succeeds, renewal stops.

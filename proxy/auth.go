@@ -83,6 +83,9 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 		return nil
 	}
 	who.whitelisted = false
+	if err := s.checkUsersLoaded(guard); err != nil {
+		return err
+	}
 	err = guard.Audit.Refuse(access.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
 	if denied, ok := errors.AsType[*protocol.Error](err); ok {
 		who.denial = diagnostics.DenialOf(err)

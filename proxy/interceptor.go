@@ -38,7 +38,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	if isMessaging(info.FullMethod) {
 		if err := s.admit(ctx, req); err != nil {
 			s.recordStatus(ctx, info.FullMethod, req, statusOf(err))
-			return rejectUnary(info.FullMethod, req, statusOf(err))
+			return rejectUnary(ctx, info.FullMethod, req, statusOf(err))
 		}
 	}
 	resp, err = handler(ctx, req)
@@ -47,7 +47,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 }
 
 // rejectUnary builds the response to a rejected call. Clients expect the status in the method's own response type.
-func rejectUnary(method string, req any, rejection *v2.Status) (any, error) {
+func rejectUnary(ctx context.Context, method string, req any, rejection *v2.Status) (any, error) {
 	switch req := req.(type) {
 	case *v2.QueryRouteRequest:
 		return &v2.QueryRouteResponse{Status: rejection}, nil
@@ -64,7 +64,7 @@ func rejectUnary(method string, req any, rejection *v2.Status) (any, error) {
 	case *v2.EndTransactionRequest:
 		return &v2.EndTransactionResponse{Status: rejection}, nil
 	case *v2.AckMessageRequest:
-		return &v2.AckMessageResponse{Status: rejection}, nil
+		return &v2.AckMessageResponse{Status: rejection}, goAckError(ctx, rejection)
 	case *v2.ChangeInvisibleDurationRequest:
 		return &v2.ChangeInvisibleDurationResponse{Status: rejection, ReceiptHandle: req.GetReceiptHandle()}, nil
 	case *v2.ForwardMessageToDeadLetterQueueRequest:

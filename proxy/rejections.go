@@ -83,6 +83,7 @@ func (s *Server) recordStatus(ctx context.Context, method string, req any, faile
 		Request: path.Base(method), Cause: causeOf(code), Reason: code.String() + ": " + failed.GetMessage(), Texts: textsOf(req),
 		Client: who.conn.Remote, User: who.user, Denial: who.denial, Admitted: code != v2.Code_UNAUTHORIZED && code != v2.Code_CLIENT_ID_REQUIRED,
 	}
+	e.Admitted = e.Admitted && s.checkUsersLoaded(s.guard()) == nil
 	e.Kind = cmp.Or(methodKinds[e.Request], diagnostics.RejectedRequest)
 	e.Topic, e.Group = namesIn(req)
 	switch e.Kind {

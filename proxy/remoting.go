@@ -39,6 +39,7 @@ func (c *Config) accessAddr() (host, port string, err error) {
 func (s *Server) newRelay(limiter *remoting.ConnLimiter) *relay.Server {
 	cfg := relay.Config{Guard: s.guard, CheckSend: s.checkRelayedSend, Limiter: limiter, Clock: wall, Log: s.Log, Rejections: s.rejections}
 	cfg.AccessHost, cfg.AccessPort, _ = s.cfg.accessAddr() // Validate has reported the error
+	cfg.CheckUsersLoaded = s.checkUsersLoaded
 	switch brokers := s.Brokers.(type) {
 	case *Cluster:
 		cfg.Cluster = brokers.backend

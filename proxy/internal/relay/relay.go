@@ -58,6 +58,8 @@ type Config struct {
 	Cluster Cluster
 	Local   Broker               // nil in cluster mode
 	Guard   func() *access.Guard // returns nil if access control is disabled
+	// CheckUsersLoaded returns an error if the guard has no users yet, and so rejects valid credentials.
+	CheckUsersLoaded func(guard *access.Guard) error
 	// CheckSend returns an error if the topic does not accept a message with these properties.
 	CheckSend func(ctx context.Context, topic, properties string) error
 

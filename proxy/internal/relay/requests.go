@@ -63,6 +63,9 @@ func (s *Server) requests() *remoting.Mux {
 
 func (s *Server) checkAccess(ctx context.Context, c *remoting.Call) error {
 	if guard := s.cfg.Guard(); guard != nil {
+		if err := s.cfg.CheckUsersLoaded(guard); err != nil && guard.Check(ctx, c) != nil { // a whitelist needs no users
+			return err
+		}
 		return guard.Audit.Watch(guard.Check)(ctx, c)
 	}
 	return nil

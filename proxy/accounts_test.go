@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/rs/zerolog"
+	"github.com/stretchr/testify/require"
+
+	"rocketd/internal/testkit/bubble"
+	"rocketd/protocol"
+	"rocketd/proxy"
+)
+
+func TestProxyIsUnavailableUntilItHasFetchedTheUsers(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv, _ := startSecured(t)
+		nameServer := srv.NamesrvAddr()
+		var masterUp atomic.Bool
+		brokers := newCluster(func() []string { return []string{nameServer} }, zerolog.Nop())
+		brokers.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr != nameServer && !masterUp.Load() {
+				return nil, net.ErrClosed
+			}
+			return bubble.Dial(ctx, network, addr)
+		}
+		accounts, err := brokers.Secure(&proxy.AccessConfig{AuthenticationEnabled: true, InnerClientCredentials: `{"accessKey":"root","secretKey":"pw"}`}, nil)
+		require.NoError(t, err)
+		go func() { _ = accounts.Run(t.Context()) }()
+		<-accounts.Asked()
+		addr, endpoint, _ := serveBothPorts(t, srv, proxy.Deps{Brokers: brokers, Guard: accounts.Guard}, proxy.DefaultConfig())
+		shop, remotingShop := dialAs(t, endpoint, "shop"), dialRemoting(t, addr, "shop", "pw")
+		shop.language = "GO"
+
+		sent, err := shop.SendMessage(shop.ctx(), oneMessage("orders", "m"))
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, sent.Status.Code, sent.Status.Message)
+		_, err = shop.AckMessage(shop.ctx(), &v2.AckMessageRequest{})
+		require.ErrorContains(t, err, "until it has fetched the users")
+		remotingShop.expect(protocol.ServiceNotAvailable, protocol.GetRouteInfoByTopic, "topic=orders", "")
+
+		masterUp.Store(true)
+		time.Sleep(5 * time.Second)
+		shop.send("orders", "m")
+		remotingShop.expect(protocol.Success, protocol.GetRouteInfoByTopic, "topic=orders", "")
+		dialRemoting(t, addr, "shop", "guessed").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=orders", "")
+	})
+}
