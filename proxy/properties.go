@@ -58,7 +58,7 @@ func (s *Server) checkMessage(who *caller, topic string, m *v2.Message) (none ch
 	if born := system.GetBornTimestamp(); born != nil {
 		set(message.PropBornTimestamp, strconv.FormatInt(born.AsTime().UnixMilli(), 10))
 	}
-	return checkedMessage{m, all.encode(), typeBy(all.get)}, nil
+	return checkedMessage{Message: m, properties: all.encode(), messageType: typeBy(all.get)}, nil
 }
 
 // maxSystemProperties is the number of properties that checkMessage can set.

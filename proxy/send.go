@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // send.go: SendMessage and RecallMessage. Java: SendMessageActivity, RecallMessageActivity. Deviation: each message of
-// a request is stored separately and gets its own result entry; Java returns one entry for all.
+// a request gets its own result entry; Java returns one entry for all.
 
 package proxy
 
@@ -25,6 +25,7 @@ type checkedMessage struct {
 	*v2.Message
 	properties  string
 	messageType v2.MessageType
+	batch       []checkedMessage // if set, the messages to send as one batch; Message is the first of them
 }
 
 // orderKey returns the message group or lite topic, which selects the queue; "" if the message may go to any queue.
@@ -37,7 +38,19 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 	if err != nil {
 		return &v2.SendMessageResponse{Status: statusOf(err)}, nil
 	}
-	c, entries := s.producerClient(ctx, topic[0].TopicName), make([]*v2.SendResultEntry, len(messages))
+	c := s.producerClient(ctx, topic[0].TopicName)
+	var entries []*v2.SendResultEntry
+	if s.isBatch(topic[0].TopicName, messages) {
+		entries = s.sendBatch(ctx, c, topic, messages)
+	} else {
+		entries = s.sendEach(ctx, c, topic, messages)
+	}
+	return &v2.SendMessageResponse{Status: combinedStatus(entries), Entries: entries}, nil
+}
+
+// sendEach stores the messages one by one.
+func (s *Server) sendEach(ctx context.Context, c *client, topic []Part, messages []checkedMessage) []*v2.SendResultEntry {
+	entries := make([]*v2.SendResultEntry, len(messages))
 	failed := map[string]*v2.Status{} // failures by order key: later messages must not overtake a failed one
 	for i, m := range messages {
 		group := m.orderKey()
@@ -45,6 +58,7 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 			entries[i] = &v2.SendResultEntry{Status: before}
 			continue
 		}
+		var err error
 		if entries[i], err = s.sendWithFailover(ctx, c, topic, m); err != nil {
 			entries[i] = &v2.SendResultEntry{Status: statusOf(err)}
 		}
@@ -52,7 +66,7 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 			failed[group] = entries[i].Status
 		}
 	}
-	return &v2.SendMessageResponse{Status: combinedStatus(entries), Entries: entries}, nil
+	return entries
 }
 
 // checkSend validates a send and returns its target Brokers. One invalid message fails the whole request.
@@ -153,13 +167,13 @@ func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m
 	h := &protocol.SendHeader{
 		ProducerGroup: part.TopicName, Topic: part.TopicName, DefaultTopicQueueNums: 4,
 		QueueID: queue, BornTimestampMs: s.Clock.Now().UnixMilli(),
-		Properties: m.properties, SysFlag: sysFlagOf(m.GetSystemProperties()),
+		Properties: m.properties, SysFlag: sysFlagOf(m.GetSystemProperties()), Batch: m.batch != nil,
 	}
 	if born := m.GetSystemProperties().GetBornTimestamp(); born != nil {
 		h.BornTimestampMs = born.AsTime().UnixMilli()
 	}
 	h.Logical = &physicalQueue
-	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, bodyToStore(m.Message))
+	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, m.requestBody())
 	if err != nil {
 		return nil, err
 	}
