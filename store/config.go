@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"rocketd/internal/settings"
 )
 
 // minSegmentBytes is the minimum size of a commit log segment.
@@ -347,22 +349,5 @@ func (c *Config) deleteHours() ([]int, error) {
 
 // DelayLevels parses messageDelayLevel: element 0 is level 1.
 func (c *Config) DelayLevels() ([]time.Duration, error) {
-	units := map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour}
-	var levels []time.Duration
-	for _, text := range strings.Split(c.MessageDelayLevel, " ") {
-		text = strings.TrimSpace(text)
-		if text == "" {
-			continue
-		}
-		unit, ok := units[text[len(text)-1]]
-		n, err := strconv.ParseInt(text[:len(text)-1], 10, 32)
-		if !ok || err != nil || n < 0 {
-			return nil, fmt.Errorf("messageDelayLevel: %q is not a number followed by s, m, h or d", text)
-		}
-		levels = append(levels, time.Duration(n)*unit)
-	}
-	if len(levels) == 0 {
-		return nil, fmt.Errorf("messageDelayLevel is empty: delayed messages and retries would be delivered immediately; remove the key to use the default levels")
-	}
-	return levels, nil
+	return settings.ParseDelayLevels(c.MessageDelayLevel)
 }
