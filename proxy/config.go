@@ -65,6 +65,11 @@ type Config struct {
 	MaxMessageGroupSize int `conf:"maxMessageGroupSize,static"`
 	// Maximum delay of a scheduled message.
 	MaxDelayTimeMs int64 `conf:"maxDelayTimeMills,static"`
+	// Round the delivery time of a message up to a delay level, for Brokers without `timerWheelEnable`. A longer delay
+	// than the highest level is shortened to it.
+	UseDelayLevel bool `conf:"useDelayLevel,static"`
+	// The delay levels for `useDelayLevel`. They must equal those of the Brokers.
+	MessageDelayLevel string `conf:"messageDelayLevel,static"`
 	// Maximum time that a producer may request before the first check of its transaction.
 	MaxTransactionRecoverySecond int64 `conf:"maxTransactionRecoverySecond,static"`
 	// Reject messages whose type differs from the `message.type` attribute of their topic.
@@ -160,6 +165,7 @@ func DefaultConfig() Config {
 		UserPropertyMaxNum:           128,
 		MaxMessageGroupSize:          64,
 		MaxDelayTimeMs:               (24 * time.Hour).Milliseconds(),
+		MessageDelayLevel:            "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h",
 		MaxTransactionRecoverySecond: 3600,
 		EnableTopicMessageTypeCheck:  true,
 		DefaultInvisibleTimeMs:       60_000,
@@ -213,7 +219,8 @@ func (c *Config) Validate() error {
 		return errors.New("tlsTestModeEnable=false needs tlsKeyPath and tlsCertPath")
 	}
 	_, _, err := c.accessAddr()
-	return cmp.Or(err, c.ExporterConfig.Validate())
+	_, levelsErr := c.delayLevels()
+	return cmp.Or(err, levelsErr, c.ExporterConfig.Validate())
 }
 
 // maxBodyBytes returns MaxMessageSize or, if that is unlimited, roughly the largest request that Java accepts.

@@ -161,7 +161,6 @@ func (c *Config) checkUnsupported(m jsonMember, set []string) (warning string, e
 var unsupportedFeatures = map[string]struct{ off, reason string }{
 	"metricCollectorMode":      {"off", "the Proxy does not collect client metrics"},
 	"namesrvDomain":            {"", "NameServers are not looked up from an address server; use -n or namesrvAddr"},
-	"useDelayLevel":            {"false", "delivery times are not rounded to delay levels"},
 	"sendLatencyEnable":        {"false", "the Proxy does not choose Brokers by their latency"},
 	"initAuthenticationUser":   {"", "users are created by the Brokers; set this key in broker.conf"},
 	"migrateAuthFromV1Enabled": {"false", "accounts are migrated by the Brokers; set this key in broker.conf"},
@@ -181,7 +180,7 @@ grpcProxyRelayRequestTimeoutInSeconds grpcRouteThreadPoolNums grpcRouteThreadQue
 grpcThreadPoolNums grpcThreadPoolQueueCapacity grpcTransactionThreadPoolNums grpcTransactionThreadQueueCapacity
 grpcWorkerLoopNum heartbeatSyncerThreadPoolNums heartbeatSyncerThreadPoolQueueCapacity heartbeatSyncerTopicClusterName
 heartbeatSyncerTopicName initAuthenticationUser invisibleTimeMillisWhenClear localProxyConnectTimeoutMs localServeAddr
-lockTimeoutMsInHandleGroup longPollingReserveTimeInMillis maxRenewRetryTimes messageDelayLevel metadataThreadPoolNums
+lockTimeoutMsInHandleGroup longPollingReserveTimeInMillis maxRenewRetryTimes metadataThreadPoolNums
 metadataThreadPoolQueueCapacity metricCollectorAddress metricCollectorMode migrateAuthFromV1Enabled namesrvDomain
 namesrvDomainSubgroup printJstackInMillis printThreadPoolStatusInMillis producerProcessorThreadPoolNums
 producerProcessorThreadPoolQueueCapacity regionId
@@ -200,6 +199,6 @@ topicConfigCacheRefreshSeconds topicRouteServiceCacheExpiredSeconds topicRouteSe
 topicRouteServiceCacheRefreshSeconds topicRouteServiceThreadPoolNums topicRouteServiceThreadPoolQueueCapacity traceOn
 transactionDataExpireMillis transactionDataExpireScanPeriodMillis transactionDataMaxNum
 transactionDataMaxWaitClearMillis transactionHeartbeatBatchNum transactionHeartbeatPeriodSecond
-transactionHeartbeatThreadPoolNums transactionHeartbeatThreadPoolQueueCapacity useDelayLevel userCacheExpiredSecond
+transactionHeartbeatThreadPoolNums transactionHeartbeatThreadPoolQueueCapacity userCacheExpiredSecond
 userCacheExpiredSeconds userCacheMaxNum userCacheRefreshSecond userCacheRefreshSeconds
 `)

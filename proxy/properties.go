@@ -40,7 +40,11 @@ func (s *Server) checkMessage(who *caller, topic string, m *v2.Message) (none ch
 		if limit := s.cfg.MaxDelayTimeMs; limit > 0 && ms-s.Clock.Now().UnixMilli() > limit {
 			return none, reject(v2.Code_ILLEGAL_DELIVERY_TIME, "the max delay time of message is too large, max is %d", limit)
 		}
-		set(message.PropTimerDeliverMs, strconv.FormatInt(ms, 10))
+		if s.delayLevels != nil {
+			set(message.PropDelay, strconv.Itoa(s.delayLevels.levelFor(s.Clock.Until(at.AsTime()))))
+		} else {
+			set(message.PropTimerDeliverMs, strconv.FormatInt(ms, 10))
+		}
 	}
 	if system.Priority != nil {
 		set(message.PropPriority, strconv.Itoa(int(*system.Priority)))

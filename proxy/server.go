@@ -53,6 +53,7 @@ type Server struct {
 	v2.UnimplementedMessagingServiceServer
 	Deps
 	cfg           *Config
+	delayLevels   delayLevels
 	clients       clients
 	failedBrokers *ttlcache.Cache[string, struct{}] // names of Brokers that recently failed a send
 	grpc          func() *grpc.Server               // creates the server on first use, so that New starts no goroutines
@@ -117,6 +118,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 	}
 	s.shutdown, s.beginShutdown = context.WithCancelCause(context.Background())
+	s.delayLevels, _ = cfg.delayLevels() // Validate has reported the error
 	s.decompressions = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
 	s.rejections = s.newRecorder()
 	s.relay = s.newRelay(limiter)
