@@ -38,18 +38,8 @@ type heldMessage struct {
 	failures int
 }
 
-// requestLock is a mutex that is held during a Broker request. It is a channel because virtual time (testing/synctest)
-// stops while a goroutine waits for a sync.Mutex, so the request could never time out.
-type requestLock chan struct{}
-
-func (l requestLock) Lock()   { l <- struct{}{} }
-func (l requestLock) Unlock() { <-l }
-
 // hold registers a message for renewal.
 func (c *client) hold(handle string, h *heldMessage) {
-	if h.renewing == nil { // a message is held again if its acknowledgement fails
-		h.renewing = make(requestLock, 1)
-	}
 	c.heldMu.Lock()
 	defer c.heldMu.Unlock()
 	if c.held == nil {
