@@ -110,6 +110,7 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 	cl.accounts = a
 	switch {
 	case !cfg.AuthenticationEnabled:
+		cl.clientSigner = keys.Signer()
 		cl.log.Warn().Msg("enableAclRpcHookForClusterMode=true without authenticationEnabled=true: any client that can connect to this Proxy has the permissions of its credentials")
 		return nil, nil
 	case keys.AccessKey == "":

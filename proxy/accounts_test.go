@@ -52,3 +52,16 @@ func TestProxyIsUnavailableUntilItHasFetchedTheUsers(t *testing.T) {
 		dialRemoting(t, addr, "shop", "guessed").expect(protocol.NoPermission, protocol.GetRouteInfoByTopic, "topic=orders", "")
 	})
 }
+
+func TestRPCHookSignsForClientsOfBothProtocols(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv, cluster := startSecured(t)
+		addr, _ := serveRemoting(t, srv, cluster(proxy.AccessConfig{SignsForAnybody: true}), proxy.DefaultConfig())
+		dial(t, addr, "anonymous").send("orders", "m")
+		c := dialRemoting(t, addr, "", "")
+		c.expect(protocol.Success, protocol.SendMessageV2, sendFields+"orders", "m")
+		c.expect(protocol.Success, protocol.HeartBeat, "", heartbeatOf("c"))
+		c.expect(protocol.Success, protocol.PullMessage, pullFields+"1", "")
+		c.expect(protocol.RequestCodeNotSupported, protocol.UpdateBrokerConfig, "", "brokerPermission=0")
+	})
+}

@@ -85,6 +85,9 @@ type Cluster struct {
 	backend  *backend.Cluster
 	log      zerolog.Logger
 	accounts *Accounts // users and ACLs fetched from the Brokers; nil without access control
+
+	// clientSigner signs for all remoting clients. It is set only by enableAclRpcHookForClusterMode without authentication.
+	clientSigner remoting.Signer
 }
 
 // NewCluster returns a Cluster. nameServers returns the NameServer addresses; tls is nil for plaintext connections.

@@ -16,6 +16,7 @@ import (
 	"rocketd/internal/metrics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/proxy/internal/backend"
 	"rocketd/proxy/internal/relay"
 	"rocketd/proxy/internal/transport"
 	"rocketd/remoting"
@@ -42,13 +43,23 @@ func (s *Server) newRelay(limiter *remoting.ConnLimiter) *relay.Server {
 	cfg.CheckUsersLoaded = s.checkUsersLoaded
 	switch brokers := s.Brokers.(type) {
 	case *Cluster:
-		cfg.Cluster = brokers.backend
+		cfg.Cluster = signingCluster{brokers.backend, brokers.clientSigner}
 	case *localBroker:
 		cfg.Cluster, cfg.Local = brokers.Remote(), brokers.broker
 	default:
 		return nil
 	}
 	return relay.New(cfg)
+}
+
+// signingCluster applies enableAclRpcHookForClusterMode to the Broker connections of remoting clients.
+type signingCluster struct {
+	*backend.Cluster
+	signer remoting.Signer // may be nil
+}
+
+func (cl signingCluster) NewClient(callbacks *remoting.Mux) *remoting.Client {
+	return cl.NewSigningClient(callbacks, cl.signer)
 }
 
 // acceptRemoting passes the connection of a remoting client to the relay, or returns the reason to close it.

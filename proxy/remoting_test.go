@@ -334,7 +334,7 @@ func TestRemotingClientsHaveOnlyTheirOwnPermissions(t *testing.T) {
 		"local":               {Brokers: localBroker(srv), Guard: testparts.Of(srv).Broker.Guard},
 		"cluster":             cluster(proxy.AccessConfig{AuthenticationEnabled: true, AuthorizationEnabled: true}),
 		"authentication only": cluster(proxy.AccessConfig{AuthenticationEnabled: true}),
-		"dry run":             cluster(proxy.AccessConfig{AuthenticationEnabled: true, AuthenticationDryRun: true}),
+		"dry run":             cluster(proxy.AccessConfig{AuthenticationEnabled: true, AuthenticationDryRun: true, SignsForAnybody: true}),
 	} {
 		t.Log(mode)
 		addr, _ := serveRemoting(t, srv, deps, proxy.DefaultConfig())
@@ -347,7 +347,7 @@ func TestRemotingClientsHaveOnlyTheirOwnPermissions(t *testing.T) {
 		dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"orders", "m")
 		dialRemoting(t, addr, "root", "guessed").expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"orders", "m")
 	}
-	addr, _ := serveRemoting(t, srv, cluster(proxy.AccessConfig{SignsForAnybody: true}), proxy.DefaultConfig())
+	addr, _ := serveRemoting(t, srv, cluster(proxy.AccessConfig{}), proxy.DefaultConfig())
 	dialRemoting(t, addr, "", "").expect(protocol.NoPermission, protocol.SendMessageV2, sendFields+"salaries", "m")
 	require.Len(t, srv.Messages("orders"), 4)
 	require.Empty(t, srv.Messages("salaries"))

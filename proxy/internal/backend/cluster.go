@@ -93,8 +93,13 @@ func NewCluster(cfg Config) *Cluster {
 
 // NewClient returns a client for NameServers and Brokers. callbacks serves their requests, and may be nil.
 func (cl *Cluster) NewClient(callbacks *remoting.Mux) *remoting.Client {
+	return cl.NewSigningClient(callbacks, nil)
+}
+
+// NewSigningClient is NewClient with a signer for all requests, which may be nil.
+func (cl *Cluster) NewSigningClient(callbacks *remoting.Mux, signer remoting.Signer) *remoting.Client {
 	cfg := remoting.DefaultClientConfig()
-	cfg.TLS = cl.cfg.TLS
+	cfg.TLS, cfg.Signer = cl.cfg.TLS, signer
 	return remoting.NewClient(cfg, callbacks, cl.cfg.Log, cl.dial)
 }
 
