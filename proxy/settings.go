@@ -37,7 +37,8 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 	}
 	if running {
 		// An outage must not end the stream, which some clients reopen late or never. The next heartbeat registers the client.
-		if err := s.sendHeartbeat(ctx, c, topics, beat); err != nil && !isOutage(err) {
+		err := s.sendHeartbeat(ctx, c, topics, beat)
+		if err != nil && (!isOutage(err) || rpc.Rejected(err, protocol.InvalidParameter)) {
 			return err
 		}
 	}
@@ -71,11 +72,6 @@ func (c *client) repeatSettings(ctx context.Context, out *outbox) {
 		}
 		_ = out.put(settingsCommand(settings)) // the next repetition retries
 	}
-}
-
-// isOutage reports whether a request has failed because the Broker is down or overloaded.
-func isOutage(err error) bool {
-	return !rpc.Rejected(err) || rpc.Rejected(err, protocol.SystemBusy, protocol.ServiceNotAvailable)
 }
 
 // heartbeatOf converts settings to a HEART_BEAT body. A producer's groups are named after its topics.
