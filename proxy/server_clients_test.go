@@ -27,7 +27,6 @@ import (
 
 const sdkRequestTimeout = 3 * time.Second
 
-// sdkBody is above the size from which the C++ client compresses.
 var sdkBody = bytes.Repeat([]byte("a book, "), 1024)
 
 // sdkClient imitates the C# or the C++ client.
@@ -164,7 +163,7 @@ func (c sdkClient) send(system *v2.SystemProperties) *v2.SendResultEntry {
 	m := &v2.Message{Topic: resource("orders"), Body: sdkBody, SystemProperties: system}
 	system.BornHost, system.BornTimestamp, system.BodyEncoding = "host", timestamppb.Now(), v2.Encoding_IDENTITY
 	if c.isCPP() {
-		m.Body, system.BodyEncoding = compress(c.t, "zlib", sdkBody), v2.Encoding_GZIP
+		m.Body, system.BodyEncoding = compress(c.t, "zlib", sdkBody), v2.Encoding_GZIP // as above its compression threshold
 		if at := system.DeliveryTimestamp; at != nil { // the client also writes the time into this field
 			system.DeliveryAttempt = new(int32(at.AsTime().UnixMilli()))
 		}
