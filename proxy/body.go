@@ -54,7 +54,7 @@ func bodyFor(who *caller, m *message.Message) ([]byte, v2.Encoding, error) {
 		return body, v2.Encoding_GZIP, nil
 	case !errors.Is(err, errTooLarge): // a corrupt GZIP body would make some clients drop the whole response
 		return m.Body, v2.Encoding_IDENTITY, nil
-	case who.sdk() == protocol.LangJava && who.version >= javaReadsAllFormatsSince:
+	case who.sdk() == protocol.LangJava && who.versionAtLeast(javaReadsAllFormatsSince):
 		return m.Body, v2.Encoding_GZIP, nil
 	}
 	return nil, v2.Encoding_ENCODING_UNSPECIFIED, err

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -99,6 +100,21 @@ func (who *caller) sdk() protocol.Language {
 		return protocol.LangNodeJS
 	}
 	return who.language
+}
+
+// versionAtLeast compares the version of the caller's client library numerically. It ignores a suffix such as "-rc1".
+func (who *caller) versionAtLeast(version string) bool {
+	return slices.Compare(versionNumbers(who.version), versionNumbers(version)) >= 0
+}
+
+func versionNumbers(version string) []int {
+	release, _, _ := strings.Cut(version, "-")
+	numbers := make([]int, 0, 4)
+	for part := range strings.SplitSeq(release, ".") {
+		number, _ := strconv.Atoi(part) // other text counts as 0
+		numbers = append(numbers, number)
+	}
+	return numbers
 }
 
 func (who *caller) ip() netip.Addr {

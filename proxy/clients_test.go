@@ -112,3 +112,13 @@ func TestClientThatReturnsDuringItsExpiryKeepsItsMessages(t *testing.T) {
 		require.Zero(t, s.clients.count())
 	})
 }
+
+func TestClientVersionsAreComparedNumerically(t *testing.T) {
+	for version, want := range map[string]bool{
+		"5.0.8": true, "5.0.8-SNAPSHOT": true, "5.0.10": true, "5.1.0.0": true, "10.0.0": true,
+		"5.0.7": false, "5.0.1-rc1": false, "unknown": false, "": false,
+	} {
+		who := &caller{version: version}
+		require.Equal(t, want, who.versionAtLeast("5.0.8"), version)
+	}
+}

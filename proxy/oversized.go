@@ -28,14 +28,14 @@ func (who *caller) acceptsAnySize() bool {
 	case protocol.LangJava, protocol.LangCPP, protocol.LangPython:
 		return true
 	case protocol.LangGo:
-		return who.version >= "5.1.4"
+		return who.versionAtLeast("5.1.4")
 	}
 	return false
 }
 
 // awaitRejection keeps the stream open briefly after an oversized message, and fails if the client cancels it.
 func awaitRejection(ctx context.Context, messages []delivery) error {
-	if callerOf(ctx).acceptsAnySize() || !slices.ContainsFunc(messages, func(m delivery) bool { return m.large }) {
+	if !slices.ContainsFunc(messages, func(m delivery) bool { return m.large }) || callerOf(ctx).acceptsAnySize() {
 		return nil
 	}
 	wait := rejectionWindow

@@ -291,7 +291,7 @@ func (s *Server) pollTime(ctx context.Context, req *v2.ReceiveMessageRequest, c 
 	}
 	if left < lowest {
 		code := v2.Code_ILLEGAL_POLLING_TIME
-		if version := callerOf(ctx).version; version < pollingCodeSince {
+		if !callerOf(ctx).versionAtLeast(pollingCodeSince) {
 			code = v2.Code_BAD_REQUEST
 		}
 		return 0, reject(code, "The deadline time remaining is not enough for polling, please check network condition. "+
