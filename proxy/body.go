@@ -97,11 +97,14 @@ func (r *receiveCall) convert(ctx context.Context, m *delivery) (converted *v2.M
 // acquireDecompression waits for a slot of Server.decompressions, and for the client to read its earlier responses. The
 // call was admitted with the stored size of its messages, which can be a thousandth of their decompressed size.
 func (r *receiveCall) acquireDecompression(ctx context.Context) error {
+	unread := callerOf(ctx).conn.Backlog
+	unread.AddWaiting(r.bytes)
+	defer unread.AddWaiting(-r.bytes)
 	for pause := time.Millisecond; ; pause = min(2*pause, overloadPause) {
 		if err := r.server.decompressions.Acquire(ctx, 1); err != nil {
 			return err
 		}
-		if callerOf(ctx).conn.Backlog.CanGrow(r.bytes) {
+		if unread.CanGrow(r.bytes) {
 			return nil
 		}
 		r.server.decompressions.Release(1)

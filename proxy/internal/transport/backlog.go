@@ -26,6 +26,8 @@ type budget struct {
 	limit int64
 	clock clockwork.Clock
 	bytes atomic.Int64
+
+	waiting atomic.Int64 // the sum of Backlog.waiting
 }
 
 // scarce reports whether half of the memory budget is used. The rest is reserved for clients that read promptly.
@@ -37,6 +39,7 @@ type Backlog struct {
 
 	mu           sync.Mutex
 	bytes        int64
+	waiting      int64     // the part of bytes that belongs to responses that wait for CanGrow
 	laggingSince time.Time // when the unread bytes rose above freeBytes; zero while they are not above it
 	closed       bool
 }
@@ -63,15 +66,23 @@ func (b *Backlog) TryAdd(bytes int64) bool {
 	return true
 }
 
-// CanGrow reports whether a response that already holds some bytes may add more. It applies the limits of TryAdd to the
-// other responses only, so that a response never waits for itself.
+// AddWaiting marks bytes of the backlog as those of a response that waits for CanGrow. A negative number unmarks them.
+func (b *Backlog) AddWaiting(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting += bytes
+	b.budget.waiting.Add(bytes)
+}
+
+// CanGrow reports whether a waiting response that holds some bytes may add more. It applies the limits of TryAdd to the
+// other responses. Once the client has read what it can, waiting responses do not count, or they would block each other.
 func (b *Backlog) CanGrow(held int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	connection, total := b.bytes-held, b.budget.bytes.Load()-held
-	if connection <= freeBytes {
-		return total < b.budget.limit
+	if b.bytes-b.waiting <= freeBytes {
+		return b.budget.bytes.Load()-b.budget.waiting.Load() < b.budget.limit
 	}
+	connection, total := b.bytes-held, b.budget.bytes.Load()-held
 	return connection < b.budget.limit/4 && total < b.budget.limit/2
 }
 
