@@ -13,6 +13,9 @@ import (
 	"rocketd/protocol/message"
 )
 
+// recordOverhead is the size of an empty record, with room for IPv6 addresses and the properties that a Broker adds.
+const recordOverhead = message.MinRecordBytes + 128
+
 // isBatch reports whether a Broker can store the messages as one batch. It would ignore or reject their delivery times,
 // transactions, priorities and light queues, and a batch has one queue and one sysFlag.
 func (s *Server) isBatch(topic string, messages []checkedMessage) bool {
@@ -32,7 +35,7 @@ func (s *Server) isBatch(topic string, messages []checkedMessage) bool {
 			len(m.properties) > message.MaxPropertiesBytes:
 			return false
 		}
-		recordBytes += message.MinRecordBytes + len(topic) + len(m.Body) + len(m.properties)
+		recordBytes += recordOverhead + len(topic) + len(m.Body) + len(m.properties)
 	}
 	return recordBytes <= s.cfg.maxBodyBytes()
 }

@@ -4,6 +4,7 @@ package proxy_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,5 +83,22 @@ func TestMessagesOfOneCallKeepTheirQueuesAndDeliveryTimes(t *testing.T) {
 			queues[string(m.Body)] = append(queues[string(m.Body)], m.Queue)
 		}
 		require.Equal(t, map[string][]int{"ga": {2, 2, 2}, "gb": {1}}, queues)
+	})
+}
+
+// Deduplication adds a property to each message, with which a batch of these would exceed maxMessageSize.
+func TestMessagesOfOneCallNearTheSizeLimitAreStored(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const count = 4000
+		srv := startServers(t, rmqtest.Config("duplicateWindowSeconds", "15"))
+		srv.CreateTopic("orders", 1)
+		r := dial(t, serveLocal(t, srv), "host@1@0@time")
+		r.language = "JAVA"
+		req := severalMessages("orders", slices.Repeat([]string{strings.Repeat("a", 880)}, count)...)
+		for _, m := range req.Messages {
+			m.SystemProperties.BornHost = "host"
+		}
+		r.requireSend(v2.Code_OK, req)
+		require.Len(t, srv.Messages("orders"), count)
 	})
 }
