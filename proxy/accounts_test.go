@@ -43,6 +43,10 @@ func TestProxyIsUnavailableUntilItHasFetchedTheUsers(t *testing.T) {
 		require.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, sent.Status.Code, sent.Status.Message)
 		_, err = shop.AckMessage(shop.ctx(), &v2.AckMessageRequest{})
 		require.ErrorContains(t, err, "until it has fetched the users")
+		beat, err := shop.Heartbeat(shop.ctx(), &v2.HeartbeatRequest{})
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_UNAUTHORIZED, beat.Status.Code)
+		require.Contains(t, beat.Status.Message, "until it has fetched the users")
 		remotingShop.expect(protocol.ServiceNotAvailable, protocol.GetRouteInfoByTopic, "topic=orders", "")
 
 		masterUp.Store(true)

@@ -84,6 +84,9 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 	}
 	who.whitelisted = false
 	if err := s.checkUsersLoaded(guard); err != nil {
+		if _, isHeartbeat := req.(*v2.HeartbeatRequest); isHeartbeat { // a probe takes any other code for valid credentials
+			return reject(v2.Code_UNAUTHORIZED, "%s", statusOf(err).Message)
+		}
 		return err
 	}
 	err = guard.Audit.Refuse(access.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
