@@ -164,7 +164,7 @@ func (c sdkClient) send(system *v2.SystemProperties) *v2.SendResultEntry {
 	system.BornHost, system.BornTimestamp, system.BodyEncoding = "host", timestamppb.Now(), v2.Encoding_IDENTITY
 	if c.isCPP() {
 		m.Body, system.BodyEncoding = compress(c.t, "zlib", sdkBody), v2.Encoding_GZIP // as above its compression threshold
-		if at := system.DeliveryTimestamp; at != nil { // the client also writes the time into this field
+		if at := system.DeliveryTimestamp; at != nil {                                 // the client also writes the time into this field
 			system.DeliveryAttempt = new(int32(at.AsTime().UnixMilli()))
 		}
 	}
