@@ -83,6 +83,12 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 		return nil
 	}
 	who.whitelisted = false
+	if err := s.checkUsersLoaded(guard); err != nil {
+		if _, isHeartbeat := req.(*v2.HeartbeatRequest); isHeartbeat { // a probe takes any other code for valid credentials
+			return reject(v2.Code_UNAUTHORIZED, "%s", statusOf(err).Message)
+		}
+		return err
+	}
 	err = guard.Audit.Refuse(access.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
 	if denied, ok := errors.AsType[*protocol.Error](err); ok {
 		who.denial = diagnostics.DenialOf(err)

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -91,6 +92,29 @@ func (who *caller) hasUniqueID() bool {
 		return strings.Count(who.id, "@") == 3 && !strings.HasSuffix(who.id, "@") && len(who.id) < maxClientID
 	}
 	return false
+}
+
+// sdk returns the language of the caller's client library. The Node.js client reports HTTP.
+func (who *caller) sdk() protocol.Language {
+	if who.language == protocol.LangHTTP {
+		return protocol.LangNodeJS
+	}
+	return who.language
+}
+
+// versionAtLeast compares the version of the caller's client library numerically. It ignores a suffix such as "-rc1".
+func (who *caller) versionAtLeast(version string) bool {
+	return slices.Compare(versionNumbers(who.version), versionNumbers(version)) >= 0
+}
+
+func versionNumbers(version string) []int {
+	release, _, _ := strings.Cut(version, "-")
+	numbers := make([]int, 0, 4)
+	for part := range strings.SplitSeq(release, ".") {
+		number, _ := strconv.Atoi(part) // other text counts as 0
+		numbers = append(numbers, number)
+	}
+	return numbers
 }
 
 func (who *caller) ip() netip.Addr {
@@ -269,14 +293,15 @@ func (c *client) lastHeartbeat() (topics []string, beat []byte, err error) {
 // streamClosed handles the end of a Telemetry stream. The client stays registered unless there are too many clients.
 func (s *Server) streamClosed(c *client, out *outbox) {
 	if s.clients.count() > maxClients {
-		s.unregisterIf(c, func() bool { return c.isNewestStream(out) })
+		s.unregisterIf(c, func() bool { return c.newestOutbox() == out })
 	}
 }
 
-func (c *client) isNewestStream(out *outbox) bool {
+// newestOutbox returns nil if the client has not opened a Telemetry stream.
+func (c *client) newestOutbox() *outbox {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.out == out
+	return c.out
 }
 
 func (c *client) setOutbox(out *outbox) {

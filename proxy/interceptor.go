@@ -18,6 +18,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"rocketd/access"
+	"rocketd/internal/run"
 )
 
 // isMessaging reports whether a method belongs to RocketMQ's API. Health checks and reflection need no credentials.
@@ -37,7 +38,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	if isMessaging(info.FullMethod) {
 		if err := s.admit(ctx, req); err != nil {
 			s.recordStatus(ctx, info.FullMethod, req, statusOf(err))
-			return rejectUnary(info.FullMethod, req, statusOf(err))
+			return rejectUnary(ctx, info.FullMethod, req, statusOf(err))
 		}
 	}
 	resp, err = handler(ctx, req)
@@ -46,7 +47,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 }
 
 // rejectUnary builds the response to a rejected call. Clients expect the status in the method's own response type.
-func rejectUnary(method string, req any, rejection *v2.Status) (any, error) {
+func rejectUnary(ctx context.Context, method string, req any, rejection *v2.Status) (any, error) {
 	switch req := req.(type) {
 	case *v2.QueryRouteRequest:
 		return &v2.QueryRouteResponse{Status: rejection}, nil
@@ -63,7 +64,7 @@ func rejectUnary(method string, req any, rejection *v2.Status) (any, error) {
 	case *v2.EndTransactionRequest:
 		return &v2.EndTransactionResponse{Status: rejection}, nil
 	case *v2.AckMessageRequest:
-		return &v2.AckMessageResponse{Status: rejection}, nil
+		return &v2.AckMessageResponse{Status: rejection}, goAckError(ctx, rejection)
 	case *v2.ChangeInvisibleDurationRequest:
 		return &v2.ChangeInvisibleDurationResponse{Status: rejection, ReceiptHandle: req.GetReceiptHandle()}, nil
 	case *v2.ForwardMessageToDeadLetterQueueRequest:
@@ -120,7 +121,8 @@ type checkedStream struct {
 func (cs *checkedStream) Context() context.Context { return cs.ctx }
 
 func (cs *checkedStream) RecvMsg(req any) error {
-	if err := cs.ServerStream.RecvMsg(req); err != nil {
+	cs.rejected = nil // a handler that reads on has reported it
+	if err := cs.read(req); err != nil {
 		return err
 	}
 	if cs.server.guard() != nil {
@@ -129,6 +131,22 @@ func (cs *checkedStream) RecvMsg(req any) error {
 	}
 	cs.req, cs.rejected = req, cs.server.admit(cs.ctx, req)
 	return cs.rejected
+}
+
+// read waits for the next request. Shutdown interrupts that on a Telemetry stream without canceling its context, because
+// gRPC would then end the stream with CANCELLED instead of the handler's status.
+func (cs *checkedStream) read(req any) error {
+	if cs.method != v2.MessagingService_Telemetry_FullMethodName {
+		return cs.ServerStream.RecvMsg(req)
+	}
+	result := make(chan error, 1)
+	run.Spawn("telemetry reader", func() { result <- cs.ServerStream.RecvMsg(req) }) // ends with the stream at the latest
+	select {
+	case err := <-result:
+		return err
+	case <-cs.server.shutdown.Done():
+		return errStopping
+	}
 }
 
 // SendMsg records a receive that has failed. Other goroutines send on a Telemetry stream, so it reads no field for those.

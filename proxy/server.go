@@ -10,12 +10,14 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -51,6 +53,7 @@ type Server struct {
 	v2.UnimplementedMessagingServiceServer
 	Deps
 	cfg           *Config
+	delayLevels   delayLevels
 	clients       clients
 	failedBrokers *ttlcache.Cache[string, struct{}] // names of Brokers that recently failed a send
 	grpc          func() *grpc.Server               // creates the server on first use, so that New starts no goroutines
@@ -61,6 +64,8 @@ type Server struct {
 	sends, receives roundRobin
 	liteAdds        *rate.Limiter  // limits new lite subscriptions
 	warnings        zerolog.Logger // rate limited, for events that a client can repeat
+
+	decompressions *semaphore.Weighted // limits the bodies being decompressed, which no backlog counts yet
 
 	tasks         sync.WaitGroup  // work that outlives the call that started it
 	shutdown      context.Context // canceled when shutdown begins
@@ -113,6 +118,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 	}
 	s.shutdown, s.beginShutdown = context.WithCancelCause(context.Background())
+	s.delayLevels, _ = cfg.delayLevels() // Validate has reported the error
+	s.decompressions = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
 	s.rejections = s.newRecorder()
 	s.relay = s.newRelay(limiter)
 	s.transport = transport.New(transport.Config{
@@ -168,11 +175,10 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	return errors.Join(g.Wait(), s.Brokers.Close())
 }
 
-// beginCall identifies the caller, and makes shutdown cancel long-lived streams. An interceptor's context cannot
-// interrupt a blocked Recv.
+// beginCall identifies the caller, and makes shutdown cancel health watches.
 func (s *Server) beginCall(ctx context.Context, call *tap.Info) (context.Context, error) {
 	ctx = withCaller(ctx, call.Header)
-	if name := call.FullMethodName; name != v2.MessagingService_Telemetry_FullMethodName && name != grpc_health_v1.Health_Watch_FullMethodName {
+	if call.FullMethodName != grpc_health_v1.Health_Watch_FullMethodName {
 		return ctx, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -181,7 +187,7 @@ func (s *Server) beginCall(ctx context.Context, call *tap.Info) (context.Context
 	return ctx, nil
 }
 
-// stop cancels long polls and streams, waits up to drainTimeout for responses to be written, and closes connections.
+// stop ends long polls and streams, waits up to drainTimeout for responses to be written, and closes connections.
 func (s *Server) stop() {
 	defer close(s.stopped)
 	s.beginShutdown(backend.ErrShutdown)
