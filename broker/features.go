@@ -56,6 +56,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "lite deliveries", Service: replication.Service{Master: b.lite.RunExpiry},
 			Leases: &replication.Leases{Snapshot: b.lite.Snapshot, Apply: b.lite.Apply}, Forget: b.lite.ForgetIf, Lead: b.lite.Reset},
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
+		{Name: "subscriptions", Recover: b.subscriptions.TakeOver,
+			Leases: &replication.Leases{Snapshot: b.subscriptions.Snapshot, Apply: b.subscriptions.Apply}},
 		{Name: "rewinds", Save: b.positions.LossTable().Save,
 			Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: b.positions.FollowLosses, OwnFile: true, BeforeLog: true}},
 		{Name: "deduplication", Recover: b.dedup.Fill},

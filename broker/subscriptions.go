@@ -21,6 +21,10 @@ func (b *Broker) newSubscriptions() *subscriptions.Table {
 		MayHaveMembers: func(group string) bool {
 			return !b.replication.AcceptsWrites() || len(b.offsets.TopicsOf(group)) > 0 // a slave may lack the offsets
 		},
+		HandingOver: func() bool {
+			// An acting master can learn subscriptions that this master's list would lack at its return.
+			return b.replication.HandingOver() && !b.cfg.Load().EnableSlaveActingMaster
+		},
 	})
 }
 

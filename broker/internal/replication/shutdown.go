@@ -126,6 +126,14 @@ func (h *shutdownHandover) resume() {
 	h.resumed.Notify()
 }
 
+// HandingOver reports whether this master has begun a clean shutdown or a planned transfer of its role.
+func (m *Manager) HandingOver() bool {
+	h := &m.handover
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.finished != nil || h.pauses > 0
+}
+
 // handOver waits until the slaves have fetched this master's final delay and timer offsets. listenPort must be open.
 func (m *Manager) handOver(ctx context.Context) {
 	if !m.Serving() || m.slave != nil || m.Deposed() {

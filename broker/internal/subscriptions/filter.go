@@ -19,6 +19,8 @@ const maxShownBytes = 200
 
 // selector is an immutable filter expression. An invalid one matches no message.
 type selector struct {
+	expression string // as the client has sent it
+
 	key   string // equal for expressions that differ only in the order and spacing of their tags
 	text  string
 	tags  []string // sorted
@@ -27,7 +29,7 @@ type selector struct {
 	sql func() func(props []byte) bool
 }
 
-var everything = &selector{key: protocol.SubscribeAll, text: protocol.SubscribeAll}
+var everything = &selector{expression: protocol.SubscribeAll, key: protocol.SubscribeAll, text: protocol.SubscribeAll}
 
 func newSelector(expressionType, expression string) *selector {
 	isTag := filter.IsTag(expressionType)
@@ -35,7 +37,7 @@ func newSelector(expressionType, expression string) *selector {
 		return everything
 	}
 	expression = strings.Clone(expression)
-	s := &selector{text: strings.ToValidUTF8(expression[:min(len(expression), maxShownBytes)], "")}
+	s := &selector{expression: expression, text: strings.ToValidUTF8(expression[:min(len(expression), maxShownBytes)], "")}
 	if !isTag {
 		s.key, s.sql = "SQL92 "+expression, sync.OnceValue(func() func([]byte) bool {
 			if compiled, err := filter.Compile(expression); err == nil {
@@ -52,6 +54,13 @@ func newSelector(expressionType, expression string) *selector {
 	}
 	s.key = "TAG " + strings.Join(s.tags, "||")
 	return s
+}
+
+func (s *selector) expressionType() string {
+	if s.sql != nil {
+		return protocol.ExpressionSQL92
+	}
+	return protocol.ExpressionTag
 }
 
 // mayMatch reports whether a message with this tag hash can match.

@@ -2,8 +2,7 @@
 
 // Package subscriptions knows the subscription of each member of a consumer group. While members disagree, as in a
 // rolling deployment, it holds a queue at a message that only another member subscribes to, or else counts that
-// message as skipped. All state is in memory. Apache RocketMQ keeps one subscription per group (LEDGER.md,
-// subscription-hold).
+// message as skipped. Apache RocketMQ keeps one subscription per group (LEDGER.md, subscription-hold).
 //
 // table.go: the members and their subscriptions, from heartbeats and pops.
 package subscriptions
@@ -37,12 +36,15 @@ type Deps struct {
 	// MayHaveMembers reports whether a group that this Broker has not heard from may be running, as after a restart.
 	MayHaveMembers func(group string) bool
 	Discard        func(diagnostics.Discard, diagnostics.Place)
+	// HandingOver reports whether this Broker is a master that stops or steps down, so that its subscriptions are final.
+	HandingOver func() bool
 }
 
 // Table has the subscriptions of all groups. It is safe for concurrent use.
 type Table struct {
 	deps      Deps
 	differing atomic.Int64 // topics whose members disagree; while it is 0, a group without a hold needs no lookup
+	received  atomic.Pointer[handover]
 
 	mu     sync.RWMutex
 	groups map[string]*group
@@ -92,6 +94,8 @@ func (v *variant) endMs(graceMs int64) int64 { return max(v.idleMs, v.leftMs+gra
 // New returns an empty table.
 func New(deps Deps) *Table { return &Table{deps: deps, groups: map[string]*group{}} }
 
+func newGroup() *group { return &group{members: map[uint64]*member{}, topics: map[string]*topic{}} }
+
 // lock locks the table and returns a group, which it adds if necessary.
 func (t *Table) lock(name string) *group {
 	t.mu.Lock()
@@ -99,7 +103,7 @@ func (t *Table) lock(name string) *group {
 		return g
 	}
 	t.mu.Unlock()
-	g := &group{members: map[uint64]*member{}, topics: map[string]*topic{}}
+	g := newGroup()
 	if t.deps.Holds(name) && t.deps.MayHaveMembers(name) {
 		g.resumedMs = t.deps.NowMs()
 	}
@@ -226,11 +230,16 @@ func (t *Table) Popped(peer uint64, h *protocol.PopHeader, holds bool) {
 	if s := g.subscription(peer, h.Topic); s != nil {
 		t.assign(g, g.topics[h.Topic], s, with)
 	} else if holds {
-		in := g.topic(h.Topic)
-		v := t.variant(in, with)
-		v.leftMs = nowMs
-		t.count(g, in, v, 0)
+		t.addAbsent(g, h.Topic, with, nowMs)
 	}
+}
+
+// addAbsent makes an expression count for the grace period from leftMs on, even without a member.
+func (t *Table) addAbsent(g *group, topic string, with *selector, leftMs int64) {
+	in := g.topic(topic)
+	v := t.variant(in, with)
+	v.leftMs = leftMs
+	t.count(g, in, v, 0)
 }
 
 // differs reports whether the members of a group have different expressions for a topic.

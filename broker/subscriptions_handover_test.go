@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/internal/testkit"
+	"rocketd/protocol"
+)
+
+func holdAllGroups(cfg *Config) { cfg.SubscriptionHoldEnable, cfg.EnablePropertyFilter = true, true }
+
+// startHoldingGroup gives group G an offset and a member that subscribes to tag B. It then sends the tags X, A, B and A.
+func startHoldingGroup(g *memberGroup, master *liveMember) {
+	c := g.staleClient(master, nil)
+	resp := c.call(protocol.HeartBeat, "", `{"clientID":"b","consumerDataSet":[{"groupName":"G","messageModel":"CLUSTERING",`+
+		`"subscriptionDataSet":[{"topic":"T","subString":"TAGS='B'","expressionType":"SQL92","subVersion":1}]}]}`)
+	require.Equal(g.t, protocol.Success, resp.Code, resp.Remark)
+	require.Equal(g.t, protocol.Success, c.call(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=0", "").Code)
+	require.NoError(g.t, c.conn.Close()) // so that no later master gets its heartbeat
+	for _, tag := range []string{"X", "A", "B", "A"} {
+		require.NoError(g.t, g.sendWith(master, tag, props("TAGS="+tag)))
+	}
+}
+
+// pullTagA returns how many messages a member with tag A gets: 0 while the members are unknown, and 1 while B is held.
+func pullTagA(g *memberGroup, master *liveMember) int {
+	resp := g.staleClient(master, nil).call(protocol.PullMessage, pullFields("T", 0, "sysFlag=4 subscription=A"), "")
+	require.Contains(g.t, []int32{protocol.Success, protocol.PullNotFound}, resp.Code, resp.Remark)
+	return len(messagesIn(g.t, resp))
+}
+
+func TestAPlannedSwitchHandsOverTheSubscriptions(t *testing.T) {
+	inElectedModes(t, holdAllGroups, func(t *testing.T, g *memberGroup, elect func(int64)) {
+		startHoldingGroup(g, g.master("<one>"))
+		elect(2)
+		elect(3)
+		require.Equal(t, 1, pullTagA(g, g.elected()), "after electMaster")
+		g.elected().stop()
+		testkit.Eventually(t, func() bool { return g.elected() != nil }, "another replica is master")
+		master := g.master("<two>")
+		require.Equal(t, 1, pullTagA(g, master), "after a shutdown")
+		time.Sleep(holdGrace)
+		require.Equal(t, 2, pullTagA(g, master), "the other member has not returned")
+	})
+}
+
+func TestARestartedMasterWaitsOnlyForUnknownSubscriptions(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newLiteModel(t, 1, 1)
+		m.must(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","attributes":{"+subscription.hold":"true"}}`)
+		restart := func(downtime time.Duration) {
+			m.master.stop()
+			time.Sleep(downtime)
+			m.start(m.master)
+			m.awaitMaster()
+		}
+		startHoldingGroup(m.g, m.master)
+		restart(holdGrace - 10*time.Second)
+		require.Equal(t, 1, pullTagA(m.g, m.master))
+		time.Sleep(holdGrace / 2)
+		require.Equal(t, 1, pullTagA(m.g, m.master), "the downtime is no part of the grace period")
+
+		m.kill()
+		require.Zero(t, pullTagA(m.g, m.master), "a member may have joined just before the crash")
+		time.Sleep(holdGrace / 2)
+		restart(0)
+		require.Zero(t, pullTagA(m.g, m.master), "a restart does not end the wait")
+		time.Sleep(holdGrace / 2)
+		require.Equal(t, 2, pullTagA(m.g, m.master), "nor does it start the wait again")
+
+		restart(holdGrace)
+		require.Zero(t, pullTagA(m.g, m.master), "the members may have changed")
+	})
+}
