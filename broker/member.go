@@ -61,7 +61,7 @@ type Member struct {
 	lastReady    atomic.Pointer[Broker]
 	ports        *switchover.Ports
 	restarting   atomic.Bool  // a Broker is stopping or has stopped for the next one, which is not ready yet
-	leaving      atomic.Bool  // the context of Run has ended; see relayBeforeStop
+	leaving      atomic.Bool  // the shutdown has begun; see RelayBeforeStop
 	lastMasterMs atomic.Int64 // when this Broker's last epoch as master ended
 
 	controller *controllerclient.Client // the same value as voter in controller mode; otherwise nil
@@ -141,7 +141,7 @@ func (m *Member) Run(ctx context.Context) error {
 	g.Go(stageVoter, "voter", runVoter)
 	if ctx.Err() == nil { // a later stage would not see at once that ctx has ended
 		g.Go(stageBroker, "epochs", m.runEpochs)
-		g.Go(stageRelay, "relay", m.relayBeforeStop)
+		g.Go(stageRelay, "relay", m.RelayBeforeStop)
 	}
 	return g.Wait()
 }

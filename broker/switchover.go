@@ -91,10 +91,13 @@ func (m *Member) Handle(ctx context.Context, peer remoting.Peer, cmd *protocol.C
 	}
 }
 
-// relayBeforeStop delays a shutdown until shutdownRelayMillis have passed since this Broker was master. A master steps down first.
-func (m *Member) relayBeforeStop(ctx context.Context) error {
+// RelayBeforeStop waits until ctx ends, and then until shutdownRelayMillis have passed since this Broker was master. A master
+// steps down first. Only the first call relays. Run calls it; a process with an embedded Proxy calls it before it stops the Proxy.
+func (m *Member) RelayBeforeStop(ctx context.Context) error {
 	<-ctx.Done()
-	m.leaving.Store(true)
+	if m.leaving.Swap(true) {
+		return nil
+	}
 	ctx = context.WithoutCancel(ctx)
 	b, clock := m.current.Load(), m.deps.Clock
 	wait := time.Duration(b.Config().ShutdownRelayMillis) * time.Millisecond

@@ -99,6 +99,9 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		} else if err := p.startStandalone(g, namesrvConfig, parts.web, b); err != nil {
 			return err
 		}
+		if member, ok := parts.broker.(*broker.Member); ok {
+			g.Go(stageRelay, "relay", member.RelayBeforeStop)
+		}
 		p.pushMetrics(g, cfg.ExporterConfig, parts.web)
 		p.startRoutes(g, parts.routes, b.Ready())
 		g.Go(stageFrontend, "console", parts.runConsole)

@@ -27,7 +27,8 @@ import (
 
 // Shutdown stages, in the order in which they stop.
 const (
-	stageFrontend = iota // Proxy, console and routes stop first, because they use the Broker
+	stageRelay    = iota // all ports stay open for shutdownRelayMillis
+	stageFrontend        // Proxy, console and routes stop before the Broker, because they use it
 	stageBroker          // the Broker stops before the NameServer, so that it can still unregister
 	stageNamesrv
 	stageWeb // the HTTP server stops last, so that health checks work during the shutdown
