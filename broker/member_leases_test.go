@@ -90,3 +90,22 @@ func TestASlaveGrantsNoQueueLocks(t *testing.T) {
 		require.ErrorContains(t, err, "is a slave")
 	})
 }
+
+// An application that restarts together with its Broker cannot unlock its queues, and returns with another client ID.
+func TestARestartDoesNotExtendAQueueLock(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newLiteModel(t, 1, 1)
+		lock := func(client string) string {
+			return string(m.must(protocol.LockBatchMQ, "", `{"consumerGroup":"G","clientId":"`+client+`","mqSet":[{"topic":"T"}]}`).Body)
+		}
+		lock("old")
+		end := time.Now().Add(brokerLease)
+		m.master.stop()
+		time.Sleep(20 * time.Second)
+		m.start(m.master)
+		m.awaitMaster()
+		require.NotContains(t, lock("new"), `"topic":"T"`)
+		time.Sleep(time.Until(end) + time.Millisecond)
+		require.Contains(t, lock("new"), `"topic":"T"`)
+	})
+}
