@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 	"syscall"
 
 	"github.com/jonboulle/clockwork"
@@ -171,10 +172,12 @@ type lifecycle struct {
 	stopping atomic.Bool
 
 	// A Member sets these; otherwise they are zero.
-	ports     *switchover.Ports
-	restarts  func() bool  // reports whether the next Broker of this process follows at once
-	leaving   *atomic.Bool // the process has been told to stop
-	wasMaster bool         // this process was master a moment ago
+	ports    *switchover.Ports
+	restarts func() bool  // reports whether the next Broker of this process follows at once
+	leaving  *atomic.Bool // the process has been told to stop
+
+	lastMaster time.Time // when the last epoch ended in which this process was master
+	wasMaster  bool      // this process was master a moment ago
 }
 
 // lockedRand makes Deps.Rand safe for concurrent use.

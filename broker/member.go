@@ -190,7 +190,8 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
 	b.lifecycle.leaving = &m.leaving
-	b.lifecycle.wasMaster = m.deps.Clock.Since(time.UnixMilli(m.lastMasterMs.Load())) < switchover.MaxHold
+	b.lifecycle.lastMaster = time.UnixMilli(m.lastMasterMs.Load())
+	b.lifecycle.wasMaster = m.deps.Clock.Since(b.lifecycle.lastMaster) < switchover.MaxHold
 	b.lifecycle.ports, b.lifecycle.restarts = m.ports, func() bool {
 		restarts := b.replication.Deposed() && ctx.Err() == nil
 		if restarts {
@@ -206,7 +207,9 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	g.Go(0, "ready", func(ctx context.Context) error {
 		select {
 		case <-b.Ready():
-			m.lastReady.Store(b)
+			if previous := m.lastReady.Swap(b); previous != nil {
+				b.gate.Inherit(previous.gate)
+			}
 			m.restarting.Store(false)
 			m.readyOnce.Do(func() { close(m.ready) })
 			onReady()

@@ -48,6 +48,7 @@ type memberGroup struct {
 	conns       map[net.Conn][2]string
 	haStalled   bool // see stallReplication
 	haConns     []net.Conn
+	latency     time.Duration // of new connections between Brokers, in each direction
 }
 
 type liveMember struct {
@@ -173,6 +174,11 @@ func (g *memberGroup) dial(from string) func(ctx context.Context, network, addr 
 		defer g.mu.Unlock()
 		if unreachable() {
 			return nil, errors.Join(errors.New("network partition"), conn.Close())
+		}
+		if g.latency > 0 && from != "client" {
+			near, far := remotingtest.Pipe()
+			go testkit.Relay(far, conn, g.latency)
+			conn = near
 		}
 		if g.conns[conn] = [2]string{from, to}; isHA {
 			g.haConns = append(g.haConns, conn)

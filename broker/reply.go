@@ -14,6 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/broker/session"
 	"rocketd/internal/diagnostics"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
@@ -65,8 +66,12 @@ func (b *Broker) pushReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	if !ok {
 		return protocol.Errorf(protocol.SystemError, "reply message properties[%s] is null", message.PropReplyToClient)
 	}
-	client, ok := b.clients.Producers.Find(clientID)
-	if !ok {
+	var client session.Client
+	registered := func() (found bool) {
+		client, found = b.clients.Producers.Find(clientID)
+		return found
+	}
+	if !b.gate.AwaitClient(ctx, registered) {
 		return protocol.Errorf(protocol.SystemError, "push reply message fail, channel of <%s> not found.", clientID)
 	}
 	req := protocol.NewRequest(protocol.PushReplyMessageToClient, &protocol.PushReplyHeader{

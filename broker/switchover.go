@@ -26,6 +26,7 @@ func (b *Broker) newGate(cfg *Config, isMaster bool) *switchover.Gate {
 		Writable:    func() bool { return b.replication.CheckWritable() == nil },
 		IsSlaveHost: func(addr string) bool { return b.replication.IsSlaveHost(addr) },
 		Master:      func() string { return b.replication.RelayTarget() },
+		LastMaster:  func() time.Time { return b.lifecycle.lastMaster },
 		InProgress: func() int {
 			l, n := &b.lanes, b.replication.Pending.Len()
 			for _, lane := range []*remoting.Lane{l.send, l.sendBack, l.endTransaction, l.reply, l.pull, l.litePull, l.pop, l.ack, l.client, l.consumer, l.loadBalance} {
@@ -36,10 +37,8 @@ func (b *Broker) newGate(cfg *Config, isMaster bool) *switchover.Gate {
 		NewClient: func(callbacks *remoting.Mux) *remoting.Client {
 			return remoting.NewClient(client, callbacks, b.log, b.deps.Dial)
 		},
-		OmitsSubscriptions: func(c *remoting.Call) bool {
-			heartbeat, err := b.clients.ReadHeartbeat(c)
-			return err != nil || heartbeat.WithoutSub && heartbeat.HeartbeatFingerprint != 0
-		},
+		ReadHeartbeat:    func(c *remoting.Call) (*protocol.Heartbeat, error) { return b.clients.ReadHeartbeat(c) },
+		HeartbeatTimeout: time.Duration(cfg.ChannelExpiredTimeout) * time.Millisecond,
 	})
 }
 

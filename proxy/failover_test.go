@@ -117,6 +117,7 @@ type scriptedBroker struct {
 	slave      atomic.Bool // it rejects sends and pulls
 	stalled    atomic.Bool // it responds to nothing, like a host that drops all packets
 	popDelay   atomic.Int64
+	latency    atomic.Int64 // of every response
 	resumesAt  atomic.Int64 // it responds to nothing until this Unix time in ms, as during a change of its role
 
 	mu     sync.Mutex
@@ -128,7 +129,7 @@ func (c *scriptedCluster) startBroker(name, addr string, id int) *scriptedBroker
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 0, false)
 	for _, code := range []int32{
 		protocol.HeartBeat, protocol.UnregisterClient, protocol.GetConsumerListByGroup, protocol.GetTopicConfig, protocol.GetBrokerConfig,
-		protocol.SendMessageV2, protocol.PullMessage, protocol.PopMessage,
+		protocol.SendMessageV2, protocol.PullMessage, protocol.PopMessage, protocol.UpdateConsumerOffset, protocol.QueryConsumerOffset,
 	} {
 		remoting.Handle(mux, code, lane, b.serve)
 	}
@@ -153,6 +154,7 @@ func (b *scriptedBroker) serve(ctx context.Context, c *remoting.Call, _ *protoco
 	if b.stalled.Load() {
 		<-ctx.Done()
 	}
+	time.Sleep(time.Duration(b.latency.Load()))
 	time.Sleep(time.Until(time.UnixMilli(b.resumesAt.Load())))
 	if req.Code == protocol.PopMessage {
 		time.Sleep(time.Duration(b.popDelay.Load()))
@@ -360,6 +362,39 @@ func TestConsumersRejoinARestartedBrokerWithoutARequest(t *testing.T) {
 		restart()
 		time.Sleep(time.Second)
 		require.Empty(t, b.requests(protocol.HeartBeat), "a client that has stopped sending heartbeats is not kept alive")
+	})
+}
+
+func TestAnIdleProducerRejoinsARestartedBroker(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		b := c.startBroker("a", "a:1", 0)
+		c.client().expect(protocol.Success, protocol.HeartBeat, "", `{"clientID":"idle","producerDataSet":[{"groupName":"shop"}]}`)
+		b.stop()
+		b = c.startBroker("a", "a:1", 0)
+		time.Sleep(time.Second)
+		require.Len(t, b.requests(protocol.HeartBeat), 1)
+	})
+}
+
+func TestTheProxyKeepsCommitsInOrderOverASlowLink(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		b, client := c.startBroker("a", "a:1", 0), c.client()
+		b.latency.Store(int64(20 * time.Millisecond))
+		const commits, queue = 200, "bname=a consumerGroup=billing topic=orders queueId=0"
+		for i := range commits {
+			commit := remotingtest.Request(protocol.UpdateConsumerOffset, fmt.Sprint(queue, " commitOffset=", i+1), "")
+			require.NoError(t, client.Oneway(t.Context(), client.addr, commit))
+		}
+		client.expect(protocol.Success, protocol.QueryConsumerOffset, queue, "")
+		time.Sleep(10 * time.Second)
+		served := b.requests(protocol.UpdateConsumerOffset, protocol.QueryConsumerOffset)
+		var offsets []int64
+		for _, req := range served[:len(served)-1] {
+			offsets = append(offsets, rpc.IntField(req, "commitOffset"))
+		}
+		require.IsIncreasing(t, offsets)
+		require.EqualValues(t, commits, offsets[len(offsets)-1])
+		require.Equal(t, protocol.QueryConsumerOffset, served[len(served)-1].Code)
 	})
 }
 

@@ -33,6 +33,9 @@ const (
 	// rejoinTime is how long a new master delays member lists. A consumer that rebalanced before the others of its group
 	// were relayed would take their queues.
 	rejoinTime = 300 * time.Millisecond
+	// arrivalTime is how long a new master expects further clients of its predecessor, which first changes its role and then
+	// looks for the master.
+	arrivalTime = maxRestart + MaxHold
 
 	// notServedField marks the rejection of a request that has had no effect, and that the sender should repeat.
 	notServedField = "notServed"
@@ -74,20 +77,24 @@ type Deps struct {
 	WakePolls   func()                 // completes the waiting pulls and pops
 	IsSlaveHost func(addr string) bool // reports whether a slave has the IP address of addr
 	Master      func() string          // the address to which this slave relays, or ""
+	LastMaster  func() time.Time       // when this process last ceased to be master
 
 	Guard     func() *access.Guard // returns nil if access control is disabled
 	NewClient func(callbacks *remoting.Mux) *remoting.Client
-	// OmitsSubscriptions reports whether a heartbeat cannot restore its client's state.
-	OmitsSubscriptions func(c *remoting.Call) bool
+
+	ReadHeartbeat    func(c *remoting.Call) (*protocol.Heartbeat, error)
+	HeartbeatTimeout time.Duration // channelExpiredTimeout
 }
 
 // Gate is the first to see each authorized request of the Broker of one epoch.
 type Gate struct {
 	Deps
-	sessions sessions
+	sessions  sessions
+	producers []embeddedProducer // set by Close
 
 	serving   atomic.Bool // this master holds no requests
 	listing   atomic.Bool // rejoinTime has passed
+	settled   atomic.Bool // arrivalTime has passed
 	held      atomic.Int32
 	changed   notify.Broadcast
 	draining  context.Context // canceled when the Broker stops serving
@@ -104,6 +111,7 @@ type Gate struct {
 // New returns a Gate, which holds requests until Run has seen a master.
 func New(deps Deps) *Gate {
 	g := &Gate{Deps: deps, warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute})}
+	g.sessions.shared = &clientrelay.Relay{Clock: deps.Clock, Warnings: g.warnings, MaxReplayAge: deps.HeartbeatTimeout}
 	g.draining, g.drain = context.WithCancel(context.Background())
 	return g
 }
@@ -117,9 +125,25 @@ func (g *Gate) Run(ctx context.Context) error {
 		g.update(func() { g.ready = true })
 		run.Sleep(ctx, g.Clock, rejoinTime)
 		g.update(func() { g.listing.Store(true) })
+		run.Sleep(ctx, g.Clock, arrivalTime-rejoinTime)
+		g.settled.Store(true)
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// AwaitClient returns the result of registered. A new master waits up to MaxHold for it to become true, because its predecessor
+// may still be handing that client over. g may be nil.
+func (g *Gate) AwaitClient(ctx context.Context, registered func() bool) bool {
+	if g == nil || !g.IsMaster {
+		return registered()
+	}
+	for began := g.Clock.Now(); !registered(); run.Sleep(ctx, g.Clock, RetryInterval) {
+		if g.settled.Load() || g.Clock.Since(began) >= MaxHold || ctx.Err() != nil || g.draining.Err() != nil {
+			return false
+		}
+	}
+	return true
 }
 
 func (g *Gate) update(change func()) {
@@ -239,10 +263,16 @@ func requeue(c *remoting.Call) error {
 	if req := copyOf(c.Request()); c.Requeue(&req) {
 		return complete()
 	}
-	if _, isConn := c.Peer().(interface{ Closed() <-chan struct{} }); !isConn {
+	if !isConn(c.Peer()) {
 		return notServed(c)
 	}
 	return nil
+}
+
+// isConn returns false for a client of the embedded Proxy.
+func isConn(peer remoting.Peer) bool {
+	_, ok := peer.(interface{ Closed() <-chan struct{} })
+	return ok
 }
 
 // complete makes an interceptor complete a call with the response that it has set.

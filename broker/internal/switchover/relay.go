@@ -8,9 +8,9 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -31,17 +31,12 @@ const (
 	// drainTimeout is the age up to which a stopping slave waits for the response to a relayed write. A master that is
 	// changing its role rejects the write only after its restart.
 	drainTimeout = time.Second
-	maxOrderWait = time.Second
 )
 
 var (
 	errNoMaster = errors.New("no master has served the request")
 	errDraining = errors.New("the Broker is stopping")
 )
-
-// turn orders a request after the connection's earlier one-way requests, because clients commit offsets and unlock queues
-// one-way, and query or lock right afterwards.
-type turn struct{ earlier, done chan struct{} }
 
 // master returns the master's address. If there is none, wait reports whether one was lost less than MaxHold ago.
 func (g *Gate) master() (addr string, wait bool) {
@@ -60,33 +55,28 @@ func (g *Gate) master() (addr string, wait bool) {
 func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	s := g.sessions.of(c.Peer())
 	if c.Inline() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		t := turn{s.lastOneway, make(chan struct{})}
-		if c.Note = t; c.Request().IsOneway() {
-			s.lastOneway = t.done
-		}
+		c.Note = s.Enqueue(c.Request())
 		return remoting.OffReader
 	}
-	if t, ok := c.Note.(turn); ok {
+	if c.Request().IsOneway() && !c.IsLongPoll() {
+		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
+	}
+	if turn, ok := c.Note.(*clientrelay.Turn); ok {
 		c.Note = nil
-		defer close(t.done)
-		g.await(t.earlier)
+		defer turn.Done()
+		if !turn.Await(ctx) {
+			return cmp.Or(ctx.Err(), complete())
+		}
 	}
 	if _, wait := g.master(); !wait {
 		return withoutMaster(c)
 	}
 	r := requestOf(c)
 	if c.IsLongPoll() {
-		r.cmd.Body = nil // no handler reads it, and no memory limit would count it
-		run.Spawn("relayed long poll", func() { g.relayPoll(ctx, c, s, &r) })
-		return remoting.Parked // so that it reserves no memory for its response
-	}
-	if r.cmd.IsOneway() {
-		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
+		return g.relayPoll(ctx, c, s, &r)
 	}
 	switch resp, err := g.deliver(ctx, s, &r, false); {
-	case err == nil && resp.Code == protocol.NoPermission && r.cmd.Code == protocol.QueryConsumerOffset:
+	case err == nil && resp.Code == protocol.NoPermission && r.Cmd.Code == protocol.QueryConsumerOffset:
 		return nil // a policy excludes this slave's address, and Java 4.x would take the error for a missing offset
 	case err == nil:
 		clientrelay.CopyResponse(c, resp)
@@ -114,40 +104,20 @@ func withoutMaster(c *remoting.Call) error {
 	return nil
 }
 
-// await waits until an earlier request has been relayed.
-func (g *Gate) await(earlier chan struct{}) {
-	if earlier == nil {
-		return
-	}
-	timeout := g.Clock.NewTimer(maxOrderWait)
-	defer timeout.Stop()
-	select {
-	case <-earlier:
-	case <-timeout.Chan():
-	}
-}
-
-// relayPoll completes a parked call. If the client does not read its responses, the messages are dropped; the master delivers
-// them again.
-func (g *Gate) relayPoll(ctx context.Context, c *remoting.Call, s *session, r *request) {
-	resp, err := g.deliver(ctx, s, r, true)
-	c.Resume(func() (any, error) {
-		switch {
-		case errors.Is(err, errDraining) && c.Requeue(&r.cmd):
-		case err != nil:
-			return nil, notServed(c)
-		case len(resp.Body) > 0 && c.Backlogged():
-			return nil, &protocol.Error{Code: protocol.SystemBusy, Remark: remoting.Overload}
-		default:
-			clientrelay.CopyResponse(c, resp)
+func (g *Gate) relayPoll(ctx context.Context, c *remoting.Call, s *session, r *clientrelay.Request) error {
+	r.Cmd.Body = nil // no handler reads it, and no memory limit would count it
+	poll := func() (*protocol.Command, error) { return g.deliver(ctx, s, r, true) }
+	return clientrelay.Park(c, poll, func(err error) error {
+		if errors.Is(err, errDraining) && c.Requeue(&r.Cmd) {
+			return nil
 		}
-		return nil, nil
+		return notServed(c)
 	})
 }
 
 // deliver returns the master's response. It tries again for as long as the request has had no effect, which is also what
 // errNoMaster and errDraining mean. A long poll can always be repeated.
-func (g *Gate) deliver(ctx context.Context, s *session, r *request, poll bool) (*protocol.Command, error) {
+func (g *Gate) deliver(ctx context.Context, s *session, r *clientrelay.Request, poll bool) (*protocol.Command, error) {
 	upstream := g.acquire(s)
 	defer g.release(s)
 	for deadline := g.Clock.Now().Add(MaxHold); g.draining.Err() == nil; run.Sleep(ctx, g.Clock, RetryInterval) {
@@ -179,7 +149,7 @@ func (g *Gate) deliver(ctx context.Context, s *session, r *request, poll bool) (
 	return nil, errDraining
 }
 
-func (g *Gate) call(ctx context.Context, master remoting.Peer, r *request, poll bool) (*protocol.Command, error) {
+func (g *Gate) call(ctx context.Context, master remoting.Peer, r *clientrelay.Request, poll bool) (*protocol.Command, error) {
 	timeout, grace, began := requestTimeout, drainTimeout, g.Clock.Now()
 	if poll {
 		timeout, grace = pollTimeout, 0
@@ -218,12 +188,6 @@ func (g *Gate) join(ctx context.Context, s *session, upstream *remoting.Client, 
 	ctx, cancel := clockwork.WithTimeout(ctx, g.Clock, MaxHold)
 	defer cancel()
 	defer context.AfterFunc(g.draining, cancel)()
-	select {
-	case s.joining <- struct{}{}:
-		defer func() { <-s.joining }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 	master, err := upstream.Peer(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -231,34 +195,28 @@ func (g *Gate) join(ctx context.Context, s *session, upstream *remoting.Client, 
 	g.announced.Do(func() {
 		g.Log.Info().Str("master", addr).Msg("this slave relays the requests of clients with an outdated topic route to its master")
 	})
-	var replay []request
-	s.mu.Lock()
-	if s.joined != master {
-		s.joined, replay = master, slices.Clone(s.replay)
-	}
-	s.mu.Unlock()
-	for i := range replay {
-		if _, err := master.Call(ctx, g.forMaster(&replay[i])); err != nil {
-			_ = master.Close()
-			return nil, err
+	return master, s.Join(ctx, ownGroup, master, func(r *clientrelay.Request) error {
+		_, err := master.Call(ctx, g.forMaster(r))
+		if err != nil {
+			_ = master.Close() // it may be stalled
 		}
-	}
-	return master, nil
+		return err
+	})
 }
 
 // forMaster returns a request with the client's permissions only. That of an unauthenticated client stays unsigned.
-func (g *Gate) forMaster(r *request) *protocol.Command {
-	cmd, guard := clientrelay.Unsigned(&r.cmd), g.Guard()
-	cmd.SetField(clientrelay.RelayedForField, r.origin)
-	if guard != nil && r.exempt && guard.Inner == nil {
+func (g *Gate) forMaster(r *clientrelay.Request) *protocol.Command {
+	cmd, guard := clientrelay.Unsigned(&r.Cmd), g.Guard()
+	cmd.SetField(clientrelay.RelayedForField, r.Origin)
+	if guard != nil && r.Exempt && guard.Inner == nil {
 		return &cmd // this slave is on the IP whitelist too, or it could not replicate
 	}
 	switch cmd.SetField(protocol.ExtForClient, "true"); {
 	case guard == nil:
-	case r.exempt: // the IP whitelist allows all requests that are relayed
-		return guard.Sign(access.AsItself(context.Background()), &cmd, r.origin)
-	case r.user != "":
-		return guard.Sign(access.As(context.Background(), r.user), &cmd, r.origin)
+	case r.Exempt: // the IP whitelist allows all requests that are relayed
+		return guard.Sign(access.AsItself(context.Background()), &cmd, r.Origin)
+	case r.User != "":
+		return guard.Sign(access.As(context.Background(), r.User), &cmd, r.Origin)
 	}
 	return &cmd
 }

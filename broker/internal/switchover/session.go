@@ -13,25 +13,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rocketd/internal/clientrelay"
+	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
 
 const (
-	// maxReplayBytes limits the saved requests of all connections, and maxReplayRequests those of one. A client beyond them
-	// rejoins its groups with its next heartbeat.
-	maxReplayBytes    = 64 << 20
-	maxReplayRequests = 16
+	// ownGroup is the Broker name in a clientrelay.Session: a slave relays only to its own replica group.
+	ownGroup = ""
+	// maxJoinBackoff is the longest pause between two attempts to register an idle client with the master.
+	maxJoinBackoff = 200 * time.Millisecond
 	// idleRelay is two route refreshes. A client that has needed no relay for that long has found the master.
 	idleRelay = time.Minute
 )
-
-// request is a client's request that stays valid after its call.
-type request struct {
-	cmd          protocol.Command
-	user, origin string
-	exempt       bool
-}
 
 func copyOf(req *protocol.Command) protocol.Command {
 	cmd := *req
@@ -39,34 +34,26 @@ func copyOf(req *protocol.Command) protocol.Command {
 	return cmd
 }
 
-func requestOf(c *remoting.Call) request {
-	return request{copyOf(c.Request()), c.User(), c.Origin(), c.Exempt()}
-}
-
-func (r *request) size() (n int64) {
-	const fieldBytes = 64 // the two strings, and the syntax of the header that they keep in memory
-	for _, f := range r.cmd.Fields {
-		n += int64(fieldBytes + len(f.Key) + len(f.Value))
-	}
-	return n + int64(len(r.cmd.Remark)+len(r.cmd.Body))
+// requestOf returns a client's request in a form that stays valid after its call.
+func requestOf(c *remoting.Call) clientrelay.Request {
+	return clientrelay.Request{Cmd: copyOf(c.Request()), User: c.User(), Origin: c.Origin(), Exempt: c.Exempt()}
 }
 
 type session struct {
-	peer    remoting.Peer
-	joining chan struct{} // a semaphore: one goroutine at a time restores the memberships on the master
+	*clientrelay.Session
+	peer     remoting.Peer
+	joining  atomic.Bool // joinInBackground is running
+	consumes atomic.Bool // the last heartbeat had a consumer
 
-	mu         sync.Mutex
-	replay     []request        // the last full heartbeat, and the later unregistrations
-	upstream   *remoting.Client // nil unless requests are being relayed
-	joined     remoting.Peer    // the connection to the master that has seen replay
-	inFlight   int
-	lastOneway chan struct{} // closed when the last one-way request has been relayed
-	lastUsed   time.Time
+	mu       sync.Mutex
+	upstream *remoting.Client // nil unless the client is being relayed
+	inFlight int
+	lastUsed time.Time
 }
 
 type sessions struct {
-	byPeer      sync.Map // *session by peer ID
-	replayBytes atomic.Int64
+	byPeer sync.Map // *session by peer ID
+	shared *clientrelay.Relay
 }
 
 func (t *sessions) has(peer uint64) bool {
@@ -77,71 +64,93 @@ func (t *sessions) has(peer uint64) bool {
 func (t *sessions) of(peer remoting.Peer) *session {
 	s, ok := t.byPeer.Load(peer.ID())
 	if !ok {
-		s, _ = t.byPeer.LoadOrStore(peer.ID(), &session{peer: peer, joining: make(chan struct{}, 1)})
+		s, _ = t.byPeer.LoadOrStore(peer.ID(), &session{Session: t.shared.NewSession(peer), peer: peer})
 	}
 	return s.(*session)
 }
 
-// forget drops the saved requests. The caller holds s.mu.
-func (t *sessions) forget(s *session) {
-	for i := range s.replay {
-		t.replayBytes.Add(-s.replay[i].size())
-	}
-	s.replay = nil
-}
-
-// save adds a heartbeat or an unregistration to the saved requests. The caller holds s.mu.
-func (t *sessions) save(s *session, c *remoting.Call) {
-	switch req := c.Request(); {
-	case req.Code != protocol.HeartBeat:
-	case len(s.replay) == 1 && bytes.Equal(s.replay[0].cmd.Body, req.Body) && s.replay[0].user == c.User():
-		return
-	default:
-		t.forget(s)
-	}
-	r := requestOf(c)
-	s.replay = append(s.replay, r)
-	if t.replayBytes.Add(r.size()) > maxReplayBytes || len(s.replay) > maxReplayRequests {
-		t.forget(s)
-	}
-}
-
-// noteMembership saves a heartbeat or an unregistration, and passes it on if the client's requests are being relayed.
+// noteMembership saves a heartbeat or an unregistration, and passes it on if the client is being relayed.
 func (g *Gate) noteMembership(ctx context.Context, c *remoting.Call) error {
-	saves := c.Request().Code != protocol.HeartBeat || !g.OmitsSubscriptions(c)
 	s := g.sessions.of(c.Peer())
 	s.mu.Lock()
-	upstream := s.upstream
-	if upstream != nil && c.Inline() {
-		s.mu.Unlock()
+	relayed := s.upstream != nil
+	s.mu.Unlock()
+	if relayed && c.Inline() {
 		return remoting.OffReader
 	}
-	if saves {
-		g.sessions.save(s, c)
+	needsRelay := false
+	if c.Request().Code == protocol.UnregisterClient {
+		s.AwaitCommits(ctx)
+		s.SaveUnregistration(ownGroup, requestOf(c))
+	} else if heartbeat, err := g.ReadHeartbeat(c); err == nil { // otherwise the handler rejects it
+		if !heartbeat.WithoutSub || heartbeat.HeartbeatFingerprint == 0 {
+			s.SaveHeartbeats(map[string]clientrelay.Request{ownGroup: requestOf(c)})
+		}
+		s.Renew(ownGroup)
+		s.consumes.Store(len(heartbeat.ConsumerDataSet) > 0)
+		needsRelay = g.masterMayLack(c, heartbeat)
 	}
-	s.joined = nil
-	earlier := s.lastOneway
-	idle := upstream != nil && s.inFlight == 0 && g.Clock.Since(s.lastUsed) > idleRelay
+	s.mu.Lock()
+	upstream := s.upstream
+	idle := upstream != nil && !needsRelay && s.inFlight == 0 && g.Clock.Since(s.lastUsed) > idleRelay
 	if idle {
 		s.upstream = nil
 	}
 	s.mu.Unlock()
-	if idle {
+	switch master := g.Master(); {
+	case idle:
 		_ = upstream.Close() // never fails
-	} else if master := g.Master(); upstream != nil && master != "" {
-		g.await(earlier)                        // the others of its group would take a leaving consumer's queues before its last commits
-		_, _ = g.join(ctx, s, upstream, master) // after a failure the next relayed request tries again
+	case upstream != nil && master != "" && !c.Inline():
+		if _, err := g.join(ctx, s, upstream, master); err != nil {
+			g.joinInBackground(s)
+		}
+	case upstream != nil || needsRelay:
+		g.joinInBackground(s)
 	}
 	return nil
 }
 
+// masterMayLack reports whether this slave must register a client with the master without waiting for its next request. A
+// client that waits for a reply, a transaction check or a queue sends none.
+func (g *Gate) masterMayLack(c *remoting.Call, heartbeat *protocol.Heartbeat) bool {
+	_, relayed := c.Request().Field(clientrelay.RelayedForField)
+	_, proxied := c.Request().Field(protocol.ExtForClient)
+	switch {
+	case g.IsMaster || relayed:
+		return false
+	case len(heartbeat.ConsumerDataSet) == 0: // such a client sends heartbeats only to the Broker that it takes for the master
+		return true
+	case proxied || !isConn(c.Peer()): // a Proxy moves its consumers itself, and would not unregister them here
+		return false
+	}
+	// Consumers send heartbeats to all replicas, but the successor may have restarted since the last one.
+	return g.Clock.Since(g.LastMaster()) < idleRelay
+}
+
+// joinInBackground registers a client with the master as soon as there is one.
+func (g *Gate) joinInBackground(s *session) {
+	if s.joining.Swap(true) {
+		return
+	}
+	run.Spawn("relay join", func() {
+		defer s.joining.Store(false)
+		for backoff := RetryInterval; g.draining.Err() == nil && len(s.Saved(ownGroup)) > 0; backoff = min(2*backoff, maxJoinBackoff) {
+			if master := g.Master(); master != "" {
+				_, err := g.join(g.draining, s, g.acquire(s), master)
+				g.release(s)
+				if err == nil {
+					return
+				}
+			}
+			run.Sleep(g.draining, g.Clock, backoff)
+		}
+	})
+}
+
 // Replay returns the requests that restore the memberships of a connection on the next Broker.
 func (g *Gate) Replay(peer remoting.Peer) (all []protocol.Command) {
-	s := g.sessions.of(peer)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.replay {
-		all = append(all, s.replay[i].cmd)
+	for _, r := range g.sessions.of(peer).Saved(ownGroup) {
+		all = append(all, copyOf(&r.Cmd))
 	}
 	return all
 }
@@ -153,8 +162,8 @@ func (g *Gate) PeerClosed(peer uint64) {
 		return
 	}
 	s := found.(*session)
+	s.Close()
 	s.mu.Lock()
-	g.sessions.forget(s)
 	upstream := s.upstream
 	s.upstream = nil
 	s.mu.Unlock()
@@ -163,11 +172,33 @@ func (g *Gate) PeerClosed(peer uint64) {
 	}
 }
 
-// Close drops the state of the in-process clients. Call it after the last request.
+// embeddedProducer is a client of the embedded Proxy. It has no connection that Ports could pass to the next Broker.
+type embeddedProducer struct {
+	peer      remoting.Peer
+	heartbeat clientrelay.Request
+}
+
+// Close drops the state of the in-process clients, except what Inherit needs. Call it after the last request.
 func (g *Gate) Close() {
 	g.drain()
-	g.sessions.byPeer.Range(func(peer, _ any) bool {
+	g.sessions.byPeer.Range(func(peer, found any) bool {
+		s := found.(*session)
+		if saved := s.Saved(ownGroup); len(saved) == 1 && !isConn(s.peer) && !s.consumes.Load() {
+			g.producers = append(g.producers, embeddedProducer{s.peer, saved[0]})
+		}
 		g.PeerClosed(peer.(uint64))
 		return true
 	})
+}
+
+// Inherit makes a slave register the embedded Proxy's producers with the master. closed is the Gate of the previous Broker.
+func (g *Gate) Inherit(closed *Gate) {
+	if g.IsMaster {
+		return
+	}
+	for _, p := range closed.producers {
+		s := g.sessions.of(p.peer)
+		s.SaveHeartbeats(map[string]clientrelay.Request{ownGroup: p.heartbeat})
+		g.joinInBackground(s)
+	}
 }

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
-	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -21,8 +21,7 @@ const (
 	maxInFlight          = 100_000
 	maxInFlightPerClient = 10_000
 
-	maxPollTime  = 10 * time.Minute // as on the Broker
-	maxOrderWait = time.Second      // so that an unreachable Broker does not stall the requests for the others
+	maxPollTime = 10 * time.Minute // as on the Broker
 )
 
 var errOverload = &protocol.Error{Code: protocol.SystemBusy, Remark: remoting.Overload}
@@ -61,28 +60,18 @@ func serve[H any](s *Server, h handler[H]) remoting.Handler[H, protocol.Empty] {
 	}
 }
 
-// inOrder is serve for an inline lane. It runs h after the connection's earlier one-way requests of that lane, because
-// clients commit offsets and unlock queues one-way, and query or lock right afterwards.
+// inOrder is serve for an inline lane. It runs h after the connection's earlier one-way requests for the same queue.
 func inOrder[H any](s *Server, h handler[H]) remoting.Handler[H, protocol.Empty] {
 	return func(ctx context.Context, c *remoting.Call, header *H) (*protocol.Empty, error) {
-		se := s.sessionOf(c)
-		earlier, done := se.lastOneway, make(chan struct{})
-		if c.Request().IsOneway() {
-			se.lastOneway = done
-		}
+		turn := s.sessionOf(c).state.Enqueue(c.Request())
 		next := serve(s, func(ctx context.Context, r *request, header *H) (*protocol.Command, error) {
-			if earlier != nil {
-				timeout := s.cfg.Clock.NewTimer(maxOrderWait)
-				select {
-				case <-earlier:
-				case <-timeout.Chan():
-				}
-				timeout.Stop()
+			if !turn.Await(ctx) {
+				return &protocol.Command{}, ctx.Err()
 			}
 			return h(ctx, r, header)
 		})
 		return nil, remoting.Detach(func() (any, error) {
-			defer close(done)
+			defer turn.Done()
 			return next(ctx, c, header)
 		})
 	}
@@ -129,33 +118,27 @@ func (s *Server) pop(ctx context.Context, c *remoting.Call, h *protocol.PopHeade
 	return nil, s.longPoll(ctx, c, h.PollMs)
 }
 
-// longPoll parks a call while it waits for the Broker, so that it reserves no memory for its response. Instead the
-// messages are dropped if the client does not read its responses; the Broker delivers them again.
+// longPoll parks a call while it waits for the Broker.
 func (s *Server) longPoll(ctx context.Context, c *remoting.Call, pollMs int64) error {
 	r := s.requestOf(c)
 	if !r.admit() {
 		return errOverload
 	}
 	r.cmd.Body = nil
-	run.Spawn("relayed long poll", func() {
+	poll := func() (*protocol.Command, error) {
 		defer r.release()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(s.draining, cancel)()
-		var resp *protocol.Command
-		err := r.resolvePullOffset(ctx)
-		if err == nil {
-			resp, err = r.toQueue(ctx, time.Duration(min(max(pollMs, 0), maxPollTime.Milliseconds()))*time.Millisecond+brokerTimeout)
+		if err := r.resolvePullOffset(ctx); err != nil {
+			return nil, err
 		}
-		if err != nil && s.draining.Err() != nil {
+		return r.toQueue(ctx, time.Duration(min(max(pollMs, 0), maxPollTime.Milliseconds()))*time.Millisecond+brokerTimeout)
+	}
+	return clientrelay.Park(c, poll, func(err error) error {
+		if s.draining.Err() != nil {
 			err = protocol.Errorf(protocol.ServiceNotAvailable, "the Proxy is shutting down")
 		}
-		c.Resume(func() (any, error) {
-			if err == nil && len(resp.Body) > 0 && c.Backlogged() {
-				return nil, errOverload
-			}
-			return &protocol.Empty{}, respond(c, resp, err)
-		})
+		return err
 	})
-	return remoting.Parked
 }

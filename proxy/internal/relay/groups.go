@@ -79,9 +79,7 @@ func heartbeat(ctx context.Context, r *request, _ *protocol.RPC) (*protocol.Comm
 	r.saveHeartbeats(requests)
 	resp, all, err := fanOut(ctx, brokers, func(broker string) *request { return requests[broker] })
 	for _, broker := range brokers {
-		if len(parts[broker].ConsumerDataSet) > 0 {
-			r.stayJoined(broker)
-		}
+		r.stayJoined(broker)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -79,7 +79,7 @@ type Server struct {
 	sessions     sync.Map // *session by peer ID
 	transactions *ttlcache.Cache[transaction, string]
 	inFlight     atomic.Int64
-	savedBytes   atomic.Int64 // the size of all sessions' saved heartbeats
+	shared       *clientrelay.Relay
 
 	draining   context.Context // canceled when shutdown begins
 	beginDrain context.CancelFunc
@@ -92,6 +92,7 @@ func New(cfg Config) *Server {
 		warnings:     cfg.Log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute}),
 		transactions: ttlcache.New[transaction, string](cfg.Clock, transactionTTL, maxTransactions),
 	}
+	s.shared = &clientrelay.Relay{Clock: cfg.Clock, Warnings: s.warnings, MaxReplayAge: maxReplayAge}
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	server := remoting.DefaultServerConfig()
 	server.Door = cfg.Limiter
@@ -119,7 +120,10 @@ func (s *Server) Accept(nc net.Conn, slot *remoting.ConnSlot) {
 }
 
 func (s *Server) open(client remoting.Peer) {
-	se := &session{Peer: client, server: s, memberships: map[string]*membership{}, pins: ttlcache.New[string, string](s.cfg.Clock, pinTTL, maxPins)}
+	se := &session{
+		Peer: client, server: s, state: s.shared.NewSession(client), watched: map[string]bool{},
+		pins: ttlcache.New[string, string](s.cfg.Clock, pinTTL, maxPins),
+	}
 	se.ctx, se.cancel = context.WithCancel(context.Background())
 	se.brokers = s.cfg.Cluster.NewClient(clientrelay.Callbacks(se, s.cfg.Clock, s.cfg.Log))
 	s.sessions.Store(client.ID(), se)
@@ -129,7 +133,7 @@ func (s *Server) open(client remoting.Peer) {
 func (s *Server) close(client remoting.Peer) {
 	se, _ := s.sessions.LoadAndDelete(client.ID())
 	se.(*session).cancel()
-	se.(*session).saveHeartbeats(nil)
+	se.(*session).state.Close()
 	_ = se.(*session).brokers.Close() // never fails
 	if s.cfg.Local != nil {
 		s.cfg.Local.PeerClosed(se.(*session))

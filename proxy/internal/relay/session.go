@@ -36,18 +36,16 @@ var writeRequests = []int32{
 type session struct {
 	remoting.Peer
 	server   *Server
+	state    *clientrelay.Session
 	brokers  *remoting.Client
 	pins     *ttlcache.Cache[string, string] // see soleBroker
 	inFlight atomic.Int64
 	ctx      context.Context // canceled when the client disconnects
 	cancel   context.CancelFunc
 
-	lastOneway chan struct{} // reader goroutine only; see inOrder
-
-	mu          sync.Mutex
-	heartbeat   heartbeatState         // guarded by mu
-	memberships map[string]*membership // by Broker name; guarded by mu
-	savedBytes  int64                  // guarded by mu
+	mu        sync.Mutex
+	heartbeat heartbeatState  // guarded by mu
+	watched   map[string]bool // the Broker names for which stayJoined is running; guarded by mu
 }
 
 // request is a client's request without its credentials. It stays valid when the call is parked.
