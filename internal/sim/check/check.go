@@ -64,6 +64,7 @@ func History(h *history.History) []Violation {
 		for _, s := range c.subscriptions(m) {
 			c.checkDuplicates(m, s)
 			c.checkLatency(m, s)
+			c.checkHold(m, s)
 		}
 	}
 	if recovered {

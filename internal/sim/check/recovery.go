@@ -17,6 +17,8 @@ const (
 	recoveryTime = 50 * time.Second
 	// maxLatency is how long a healthy cluster may take to deliver a due message to a waiting consumer.
 	maxLatency = 5 * time.Second
+	// maxSwitchLatency adds a change of the master, and a consumer's pause after a failed pull.
+	maxSwitchLatency = 3 * maxLatency
 )
 
 // healthy reports whether the cluster has had time to recover before from, and had no fault until to.
@@ -89,5 +91,17 @@ func (c *checker) checkLatency(m *message, s history.Subscription) {
 	due := m.send.DueAt()
 	if from := deliveries[0].End - maxLatency - c.ClockSkew; from > due && c.healthy(from, deliveries[0].End) {
 		c.report(Late, deliveries[0], "arrived %v after it was due", deliveries[0].End-due)
+	}
+}
+
+// checkHold verifies that electMaster does not make a group with subscription.hold wait for its members.
+func (c *checker) checkHold(m *message, s history.Subscription) {
+	if !s.Held || !succeeded(m.send) {
+		return
+	}
+	deliveries, limit := m.by(s.Group).of(history.Deliver), m.send.End+maxSwitchLatency
+	failed := slices.ContainsFunc(c.Faults, func(f history.Fault) bool { return f.Effect != history.Switch && f.Start < limit })
+	if deliveries != nil && deliveries[0].End > limit && !failed {
+		c.report(Late, deliveries[0], "was held for %v, although every master knew the subscriptions", deliveries[0].End-m.send.End)
 	}
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Rolling changes of a subscription, in a pull group and a POP group with subscription.hold. In each, one member subscribes
-// to all messages, so the group must process all of them, whatever the other member subscribes to.
+// to all messages, so the group must process all of them, whatever the other member subscribes to. A third group keeps one
+// narrow subscription, and must not stall at the other messages after electMaster.
 
 package workload
 
@@ -21,19 +22,46 @@ var resubscribeKeys = map[string]string{"enablePropertyFilter": "true", "subscri
 // deployments are the subscriptions of the member that changes. The first one selects all messages.
 var deployments = []puller{{sql: "color IN ('red', 'blue')"}, {tag: "red"}, {tag: "blue"}, {sql: "color = 'red'"}}
 
+func holdRequest(group, hold string) *protocol.Command {
+	return groupRequest(group, manyRetries, map[string]string{"+subscription.hold": hold})
+}
+
+// subscribeWithHold creates a group whose first masters learn the subscription of p from a heartbeat. The group has offsets,
+// so every later master must either get the subscription from its predecessor, or wait for heartbeats.
+func (l *load) subscribeWithHold(s history.Subscription, p puller) {
+	l.subscribe(s)
+	l.setUp(holdRequest(s.Group, "true"))
+	l.setUp(jsonRequest(protocol.HeartBeat, protocol.Heartbeat{ClientID: l.operator.name, ConsumerDataSet: []protocol.ConsumerData{{
+		GroupName: s.Group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering,
+		SubscriptionDataSet: []protocol.SubscriptionData{p.subscription(l.topic)},
+	}}}))
+	l.setUp(protocol.NewRequest(protocol.UnregisterClient, &protocol.UnregisterClientHeader{ClientID: l.operator.name, ConsumerGroup: s.Group}))
+	l.setUp(protocol.NewRequest(protocol.UpdateConsumerOffset, &protocol.UpdateConsumerOffsetHeader{ConsumerGroup: s.Group, Topic: l.topic}))
+}
+
+// keepSubscription runs the third group. After a crash it waits for the whole grace period, so the operator ends its hold
+// when the consumers must catch up.
+func keepSubscription(l *load) {
+	p := puller{group: l.topic + "-unchanged", sql: "color = 'red'"}
+	l.subscribeWithHold(history.Subscription{Group: p.group, Tag: "red", Held: true}, p)
+	l.consume("unchanged", &p, l.queues)
+	wasQuiet := false
+	go l.operator.repeat(time.Second, func() {
+		quiet := l.quiet.Load()
+		if quiet && !wasQuiet {
+			l.setUp(holdRequest(p.group, "false"))
+		}
+		wasQuiet = quiet
+	})
+}
+
 func resubscribe(l *load) {
 	l.useTopic(2, "")
 	pullGroup, popGroup := l.topic+"-pull", l.topic+"-pop"
 	for _, s := range []history.Subscription{{Group: pullGroup, Shared: true}, {Group: popGroup, Pop: true}} {
-		l.subscribe(s)
-		l.setUp(groupRequest(s.Group, manyRetries, map[string]string{"+subscription.hold": "true"}))
-		// The first masters learn the wide subscription from a heartbeat. Every later one must wait for heartbeats,
-		// because the group has offsets.
-		l.setUp(jsonRequest(protocol.HeartBeat, protocol.Heartbeat{ClientID: l.operator.name, ConsumerDataSet: []protocol.ConsumerData{{GroupName: s.Group,
-			ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, SubscriptionDataSet: []protocol.SubscriptionData{deployments[0].subscription(l.topic)}}}}))
-		l.setUp(protocol.NewRequest(protocol.UnregisterClient, &protocol.UnregisterClientHeader{ClientID: l.operator.name, ConsumerGroup: s.Group}))
-		l.setUp(protocol.NewRequest(protocol.UpdateConsumerOffset, &protocol.UpdateConsumerOffsetHeader{ConsumerGroup: s.Group, Topic: l.topic}))
+		l.subscribeWithHold(s, deployments[0])
 	}
+	keepSubscription(l)
 	time.Sleep(20 * time.Second) // the groups and their offsets reach all disks
 
 	var turn atomic.Int64 // moves the queues between the members, as a rebalance does
