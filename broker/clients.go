@@ -29,7 +29,7 @@ type ConsumerSettings struct {
 	// waits at a message that only another member subscribes to. If false, that message is skipped.
 	SubscriptionHoldEnable bool `conf:"subscriptionHoldEnable,hot"`
 	// With `subscription.hold`: for how many milliseconds the subscription of a member that has left still counts, and a
-	// restarted Broker waits for the heartbeats of a group.
+	// Broker waits for the heartbeats of a group whose members it does not know.
 	SubscriptionHoldGraceMillis int64 `conf:"subscriptionHoldGraceMillis,hot"`
 	// Interval in milliseconds at which consumer offsets are written to disk.
 	FlushConsumerOffsetInterval int32 `conf:"flushConsumerOffsetInterval,static"`
