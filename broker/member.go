@@ -61,7 +61,7 @@ type Member struct {
 	lastReady    atomic.Pointer[Broker]
 	ports        *switchover.Ports
 	restarting   atomic.Bool  // a Broker is stopping or has stopped for the next one, which is not ready yet
-	leaving      atomic.Bool  // the context of Run has ended; see relayBeforeStop
+	leaving      atomic.Bool  // the shutdown has begun; see RelayBeforeStop
 	lastMasterMs atomic.Int64 // when this Broker's last epoch as master ended
 
 	controller *controllerclient.Client // the same value as voter in controller mode; otherwise nil
@@ -141,7 +141,7 @@ func (m *Member) Run(ctx context.Context) error {
 	g.Go(stageVoter, "voter", runVoter)
 	if ctx.Err() == nil { // a later stage would not see at once that ctx has ended
 		g.Go(stageBroker, "epochs", m.runEpochs)
-		g.Go(stageRelay, "relay", m.relayBeforeStop)
+		g.Go(stageRelay, "relay", m.RelayBeforeStop)
 	}
 	return g.Wait()
 }
@@ -190,7 +190,8 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
 	b.lifecycle.leaving = &m.leaving
-	b.lifecycle.wasMaster = m.deps.Clock.Since(time.UnixMilli(m.lastMasterMs.Load())) < switchover.MaxHold
+	b.lifecycle.lastMaster = time.UnixMilli(m.lastMasterMs.Load())
+	b.lifecycle.wasMaster = m.deps.Clock.Since(b.lifecycle.lastMaster) < switchover.MaxHold
 	b.lifecycle.ports, b.lifecycle.restarts = m.ports, func() bool {
 		restarts := b.replication.Deposed() && ctx.Err() == nil
 		if restarts {
@@ -206,7 +207,9 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 	g.Go(0, "ready", func(ctx context.Context) error {
 		select {
 		case <-b.Ready():
-			m.lastReady.Store(b)
+			if previous := m.lastReady.Swap(b); previous != nil {
+				b.gate.Inherit(previous.gate)
+			}
 			m.restarting.Store(false)
 			m.readyOnce.Do(func() { close(m.ready) })
 			onReady()
