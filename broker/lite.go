@@ -71,10 +71,15 @@ func (b *Broker) newLite(cfg *Config) *lite.Service {
 
 // notify serves NOTIFICATION, which for a lite consumer goes where its pops go.
 func (b *Broker) notify(ctx context.Context, c *remoting.Call, h *protocol.NotificationHeader) (*protocol.NotificationResult, error) {
+	serve := b.pops.Notify
 	if h.LiteConsumer != nil && *h.LiteConsumer {
-		return replication.Forwarded(b.replication, maxSuspend, b.lite.Notify)(ctx, c, h)
+		serve = replication.Forwarded(b.replication, maxSuspend, b.lite.Notify)
 	}
-	return b.pops.Notify(ctx, c, h)
+	result, err := serve(ctx, c, h)
+	if result != nil {
+		result.WakesAll = h.ReportWakesAll
+	}
+	return result, err
 }
 
 func liteSubscriptionNeeds(body *protocol.LiteSubscriptionBody) (needs []protocol.Need) {

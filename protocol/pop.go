@@ -196,6 +196,8 @@ type NotificationHeader struct {
 	Expression     string `rmq:"exp,omitempty"`
 	LiteConsumer   *bool  `rmq:"isLiteConsumer"`
 	ClientID       string `rmq:"clientId,omitempty"` // of a lite consumer
+	// ReportWakesAll requests NotificationResult.WakesAll if PollMs is 0. Java's Brokers ignore it.
+	ReportWakesAll bool `rmq:"rocketdReportWakesAll,omitempty"`
 	RPC
 }
 
@@ -203,6 +205,9 @@ type NotificationHeader struct {
 type NotificationResult struct {
 	HasMsg      bool `rmq:"hasMsg"`
 	PollingFull bool `rmq:"pollingFull"`
+	// WakesAll says that the Broker wakes every notification request that could get a message. A Java Broker wakes one per
+	// consumer group, and none when an acknowledgement unblocks an ordered queue.
+	WakesAll bool `rmq:"rocketdWakesAll,omitempty"`
 }
 
 // PeekHeader requests messages without making them invisible.

@@ -43,6 +43,10 @@ func (s *Service) Notify(_ context.Context, c *remoting.Call, h *protocol.Notifi
 func (s *Service) notifyOnce(c *remoting.Call, header *protocol.PopHeader, first bool) (*protocol.NotificationResult, error) {
 	c.SetStatus(protocol.Success, rpc.UnsetRemark)
 	result := new(protocol.NotificationResult)
+	// A Proxy's request outlives its consumers, and must not auto-create the group that was deleted after they stopped.
+	if _, exists := s.Groups.Get(header.ConsumerGroup); !first && (!exists || s.HandingOver()) {
+		return result, nil
+	}
 	topic, err := s.checkPeek(c, header.ConsumerGroup, header.Topic, header.QueueID)
 	if err != nil {
 		return result, err
@@ -50,6 +54,9 @@ func (s *Service) notifyOnce(c *remoting.Call, header *protocol.PopHeader, first
 	match, err := s.Filter(header)
 	if err != nil {
 		return result, err
+	}
+	if match.Wakes != nil { // only a pop skips the messages on which the filter fails
+		match.Record = match.Wakes
 	}
 	t := s.newPeek(header, match)
 	t.useGuard(c.PeerID(), first)
