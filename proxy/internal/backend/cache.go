@@ -22,6 +22,7 @@ const (
 	maxCacheEntries = 10_000
 	staleWait       = 500 * time.Millisecond // how long get waits for a reload before it returns the stale value
 	briefWait       = 200 * time.Millisecond // how long getQuickly waits for a value that is missing or long expired
+	slowFor         = time.Minute            // how long after a slow load get returns the stale value without waiting
 )
 
 // errNotFound is a load result that is not cached, because the value may exist a moment later.
@@ -39,6 +40,7 @@ type entry[T any] struct {
 	err       error           // the load error; a failed reload keeps the old value and leaves this nil
 	loadedAt  time.Time       // time of the last load; zero if never loaded or invalidated
 	loading   <-chan struct{} // nil unless a load is in progress; closed when callers should stop waiting
+	slow      bool            // the last load took longer than staleWait, as it does while a server hangs
 	waitUntil time.Time       // deadline up to which getQuickly waits for the load in progress
 }
 
@@ -56,6 +58,9 @@ func (c *loadingCache[T]) get(ctx context.Context, key string, load func(context
 	}
 	if e.loading == nil {
 		c.startLoad(ctx, key, e, load)
+	}
+	if e.slow && e.err == nil && c.clock.Since(e.loadedAt) < slowFor {
+		return e.value, nil
 	}
 	loading := e.loading
 	c.mu.Unlock()
@@ -129,10 +134,12 @@ func (c *loadingCache[T]) startLoad(ctx context.Context, key string, e *entry[T]
 	e.loading = wait.Done()
 	run.Spawn("metadata load", func() {
 		defer done()
+		began := c.clock.Now()
 		value, err := load(ctx)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		e.loading, e.loadedAt = nil, c.clock.Now()
+		e.slow = e.loadedAt.Sub(began) > staleWait
 		c.entries.Put(key, e)
 		if errors.Is(err, errNotFound) {
 			c.entries.Remove(key)
