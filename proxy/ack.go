@@ -71,6 +71,9 @@ func (s *Server) acknowledge(ctx context.Context, c *client, topic, group string
 		ConsumerGroup: group, Topic: r.topicOf(topic, group), QueueID: r.QueueID, ExtraInfo: r.PopReceipt.String(), Offset: r.Offset,
 		LiteTopic: r.liteTopic,
 	}, nil))
+	if err == nil {
+		s.afterAck(topic, group, r)
+	}
 	return err
 }
 

@@ -23,6 +23,9 @@ func (s *Server) acknowledgeAll(ctx context.Context, c *client, topic, group str
 		receipts[i], renewed[i], errs[i] = s.takeReceipt(c, e.GetReceiptHandle(), e.GetLiteTopic())
 	}
 	if s.batchAck(ctx, c, topic, group, receipts) {
+		for _, r := range receipts {
+			s.afterAck(topic, group, r)
+		}
 		return errs
 	}
 	for i, r := range receipts {

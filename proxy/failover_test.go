@@ -128,7 +128,7 @@ func (c *scriptedCluster) startBroker(name, addr string, id int) *scriptedBroker
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 0, false)
 	for _, code := range []int32{
 		protocol.HeartBeat, protocol.UnregisterClient, protocol.GetConsumerListByGroup, protocol.GetTopicConfig, protocol.GetBrokerConfig,
-		protocol.SendMessageV2, protocol.PullMessage, protocol.PopMessage,
+		protocol.SendMessageV2, protocol.PullMessage, protocol.PopMessage, protocol.Notification,
 	} {
 		remoting.Handle(mux, code, lane, b.serve)
 	}
@@ -378,5 +378,31 @@ func TestStoppingProxyWaitsBrieflyForPops(t *testing.T) {
 			require.Equal(t, completes, err == nil, err)
 			require.Less(t, time.Since(began), 2*time.Second)
 		}
+	})
+}
+
+func TestNotificationLeavesAReplacedMaster(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		master, slave := c.startBroker("a", "a:1", 0), c.startBroker("a", "a:2", 2)
+		master.stalled.Store(true)
+		notify := func(pollMs int64) <-chan error {
+			ended := make(chan error, 1)
+			go func() {
+				_, err := c.Handle(t.Context(), "a", scriptedPeer{}, protocol.NewRequest(protocol.Notification, &protocol.NotificationHeader{PollMs: pollMs}))
+				ended <- err
+			}()
+			return ended
+		}
+		parked := notify(5000)
+		time.Sleep(4 * time.Second)
+		probe := notify(0)
+		time.Sleep(100 * time.Millisecond)
+		require.Empty(t, parked, "the timeout includes the polling time")
+		slave.register(0)
+		began := time.Now()
+		require.Error(t, <-parked)
+		require.NoError(t, <-probe)
+		require.LessOrEqual(t, time.Since(began), time.Second/2)
+		require.Len(t, slave.requests(protocol.Notification), 1)
 	})
 }

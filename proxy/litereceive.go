@@ -13,14 +13,10 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/proxy/internal/lite"
 )
-
-// litePollSlice is how long a receive call that covers several Brokers waits at one before it tries the next.
-const litePollSlice = 200 * time.Millisecond
 
 // isLitePush reports whether a call comes from a lite push consumer. That of the Go client 5.1.4 requests no renewal,
 // although its messages wait for the listener like those of any push consumer. After a restart of the Proxy its settings
@@ -41,7 +37,7 @@ func (r *receiveCall) subscribeToWildcard(group *protocol.GroupConfig) {
 }
 
 // popLite pops from the client's lite topics. A push consumer has an open call for each Broker. A simple consumer always
-// names the first queue of the topic route, so its call polls all Brokers in turn.
+// names the first queue of the topic route, so its call waits on all Brokers.
 func (r *receiveCall) popLite(ctx context.Context, req *v2.ReceiveMessageRequest, group *protocol.GroupConfig, invisibleMs int64, poll time.Duration) (*protocol.Command, error) {
 	poll, err := r.awaitLiteQuota(ctx, poll)
 	if err != nil {
@@ -56,36 +52,24 @@ func (r *receiveCall) popLite(ctx context.Context, req *v2.ReceiveMessageRequest
 		h.OneQueue = group.ConsumeMessageOrderly || callerOf(ctx).language == protocol.LangGo
 		h.MaxPerQueue = maxPerLiteTopic
 	}
-	if req.GetMessageQueue().GetId() == protocol.PopAnyQueue {
+	if r.masters == nil && req.GetMessageQueue().GetId() != protocol.PopAnyQueue {
+		if r.masters, err = r.server.readableBrokers(ctx, r.topic); err != nil {
+			return nil, err
+		}
+		r.broker = r.masters[0]
+	}
+	if len(r.masters) < 2 {
 		return r.popLiteFromBroker(ctx, h)
 	}
-	brokers, err := r.server.readableBrokers(ctx, r.topic)
-	if err != nil {
-		return nil, err
-	}
-	if len(brokers) == 1 {
-		r.broker = brokers[0]
-		return r.popLiteFromBroker(ctx, h)
-	}
-	first, end := int(r.server.receives.next(r.topic, int32(len(brokers)))), wall.Now().Add(poll)
-	for i, failures := 0, 0; ; i++ {
-		r.broker, h.PollMs = brokers[(first+i)%len(brokers)], 0
-		if i >= len(brokers) { // the first round does not wait
-			h.PollMs = max(min(litePollSlice, wall.Until(end)), 0).Milliseconds()
-		}
-		next := wall.Now().Add(time.Duration(h.PollMs) * time.Millisecond)
-		resp, err := r.popLiteFromBroker(ctx, h)
-		if failures++; err == nil && errors.Is(checkPopResponse(resp), errNoMessage) {
-			failures = 0
-			// A Broker responds at once if little time is left, or if the request seems late by its clock.
-			run.Sleep(ctx, wall, wall.Until(next))
-		} else if err == nil && resp.Code == protocol.Success || failures == len(brokers) {
-			return resp, err
-		}
-		if i+1 >= len(brokers) && wall.Until(end) < time.Millisecond || ctx.Err() != nil || r.server.shutdown.Err() != nil {
-			return nil, errNoMessage
-		}
-	}
+	return r.popLiteFromAny(ctx, h, poll)
+}
+
+func (r *receiveCall) popLiteFromAny(ctx context.Context, h protocol.PopLiteHeader, poll time.Duration) (*protocol.Command, error) {
+	return r.popFromAny(ctx, poll, func(ctx context.Context, r *receiveCall, poll time.Duration) (*protocol.Command, error) {
+		header := h
+		header.PollMs = poll.Milliseconds()
+		return r.popLiteFromBroker(ctx, header)
+	})
 }
 
 // popLiteFromBroker pops from r.broker, and restores the subscription if the Broker may have lost it. rocketd reports

@@ -170,6 +170,9 @@ func (b *impatientBrokers) Route(ctx context.Context, topic string, client netip
 }
 
 func (b *impatientBrokers) Handle(ctx context.Context, broker string, who remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
+	if req.Code == protocol.Notification {
+		broker = "broker-a"
+	}
 	if req.Code != protocol.PopLiteMessage {
 		return b.Brokers.Handle(ctx, broker, who, req)
 	}

@@ -44,6 +44,7 @@ type receiveCall struct {
 	c            *client
 	topic, group string
 	broker       string
+	masters      []string // the Brokers that the call waits on; nil if that is only broker
 	sub          *protocol.SubscriptionData
 	maxAttempts  int32
 	push         bool // the client is a push consumer
@@ -152,11 +153,11 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest) (*r
 	if r.sub, err = subscription(r.topic, req.GetFilterExpression()); err != nil {
 		return nil, nil, err
 	}
-	part, err := s.partOf(ctx, r.topic, req.GetMessageQueue().GetBroker().GetName())
+	part, served, err := s.partOf(ctx, r.topic, req.GetMessageQueue().GetBroker().GetName())
 	if err != nil {
 		return nil, nil, err
 	}
-	r.broker = part.Broker
+	r.broker, r.masters = part.Broker, r.mastersFor(ctx, req, served)
 	if _, terminated := c.consuming(); terminated && r.renew {
 		return nil, nil, rejectAfterPause(ctx, min(poll, terminatedPause), errNoMessage)
 	}
@@ -197,7 +198,11 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest) (*r
 
 // joinGroup returns the configuration of the consumer group, and registers a client that has sent no settings.
 func (r *receiveCall) joinGroup(ctx context.Context) (*protocol.GroupConfig, error) {
-	group, err := r.server.Brokers.Group(ctx, r.group, r.broker)
+	brokers := r.masters // r.broker may be down
+	if brokers == nil {
+		brokers = []string{r.broker}
+	}
+	group, err := r.server.Brokers.Group(ctx, r.group, brokers...)
 	if err != nil {
 		return nil, err
 	}
@@ -219,6 +224,22 @@ func (r *receiveCall) pop(ctx context.Context, req *v2.ReceiveMessageRequest, gr
 		r.subscribeToWildcard(group)
 		return r.popLite(ctx, req, group, invisibleMs, poll)
 	}
+	if r.masters == nil {
+		return r.popFromBroker(ctx, req, group, invisibleMs, poll)
+	}
+	return r.popFromAny(ctx, poll, func(ctx context.Context, r *receiveCall, poll time.Duration) (*protocol.Command, error) {
+		group, err := r.server.Brokers.Group(ctx, r.group, r.broker) // each Broker has its own configuration
+		if err != nil {
+			return nil, err
+		}
+		r.maxAttempts = maxAttempts(group)
+		return r.popFromBroker(ctx, req, group, invisibleMs, poll)
+	})
+}
+
+func (r *receiveCall) popFromBroker(
+	ctx context.Context, req *v2.ReceiveMessageRequest, group *protocol.GroupConfig, invisibleMs int64, poll time.Duration,
+) (*protocol.Command, error) {
 	return longPoll(ctx, r, protocol.PopMessage, &protocol.PopHeader{
 		ConsumerGroup: r.group, Topic: r.topic, QueueID: protocol.PopAnyQueue, MaxMsgNums: min(req.GetBatchSize(), maxPop),
 		InvisibleMs: invisibleMs, PollMs: poll.Milliseconds(), InitMode: protocol.PopInitMax,
@@ -246,23 +267,24 @@ func longPoll[T any](ctx context.Context, r *receiveCall, code int32, h *T) (*pr
 	return resp, err
 }
 
-// partOf selects the Broker to pop from: the requested one if it has the topic, otherwise by round robin.
-func (s *Server) partOf(ctx context.Context, name, wanted string) (*Part, error) {
+// partOf selects the Broker to pop from: the requested one if it has the topic, otherwise by round robin. It also returns
+// all Brokers of the topic that this Proxy serves.
+func (s *Server) partOf(ctx context.Context, name, wanted string) (*Part, []Part, error) {
 	topic, err := s.topic(ctx, name)
 	for i := range topic {
 		if topic[i].Broker == wanted {
-			return &topic[i], nil
+			return &topic[i], topic, nil
 		}
 	}
 	if local, ok := s.Brokers.(*localBroker); ok && wanted != "" {
 		if part, found := local.RemotePart(ctx, name, wanted); found {
-			return new(Part(part)), nil
+			return new(Part(part)), topic, nil
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return &topic[s.receives.next(name, int32(len(topic)))], nil
+	return &topic[s.receives.next(name, int32(len(topic)))], topic, nil
 }
 
 func (s *Server) pollTime(ctx context.Context, req *v2.ReceiveMessageRequest, c *client) (time.Duration, error) {

@@ -32,6 +32,7 @@ import (
 	"rocketd/proxy/internal/backend"
 	"rocketd/proxy/internal/relay"
 	"rocketd/proxy/internal/transport"
+	"rocketd/proxy/internal/watch"
 )
 
 // Deps holds the dependencies of a Server.
@@ -59,6 +60,7 @@ type Server struct {
 	rejections    *diagnostics.Recorder
 
 	sends, receives roundRobin
+	watches         watch.Table
 	liteAdds        *rate.Limiter  // limits new lite subscriptions
 	warnings        zerolog.Logger // rate limited, for events that a client can repeat
 

@@ -130,7 +130,7 @@ func (s *Server) sendHeartbeat(ctx context.Context, c *client, topics []string, 
 		_, err := rpc.Check(request[protocol.Empty](ctx, c, broker, protocol.HeartBeat, nil, beat))
 		return err
 	}
-	// A simple consumer can poll one Broker for minutes. The others must know its subscription meanwhile.
+	// A simple consumer can wait on its other topics for minutes. The Brokers must know its subscription meanwhile.
 	if local, ok := s.Brokers.(*localBroker); ok && c.isConsumer.Load() {
 		s.background(withCallerCopy(ctx), func(ctx context.Context) {
 			for _, broker := range local.SameHost(ctx, topics) {

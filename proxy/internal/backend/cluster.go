@@ -42,6 +42,10 @@ const maxCallbacks = 256
 // and the messages that it takes meanwhile stay invisible. A busy consumer's POP completes within this time.
 const popGrace = time.Second
 
+// immediatePopTimeout gives a POP without long polling as much time as the longest one with default settings. A Broker that
+// has stalled still serves it, and after a timeout its messages would stay invisible.
+const immediatePopTimeout = 20*time.Second + Timeout
+
 // ErrShutdown is the cancellation cause that also aborts POP requests, which otherwise outlive their context.
 var ErrShutdown = errors.New("proxy: the server is shutting down")
 
@@ -167,6 +171,9 @@ func (cl *Cluster) sign(ctx context.Context, req *protocol.Command, from string)
 // requestContext adds the request's timeout to ctx. A POP continues when its client disconnects, so that the Proxy
 // receives the popped messages and can return them. abandoned is called if a shutdown has ended the POP.
 func requestContext(ctx context.Context, req *protocol.Command, abandoned func()) (context.Context, context.CancelFunc) {
+	if req.Code == protocol.Notification {
+		return clockwork.WithTimeout(ctx, wall, time.Duration(rpc.IntField(req, "pollTime"))*time.Millisecond+Timeout)
+	}
 	if req.Code != protocol.PopMessage && req.Code != protocol.PopLiteMessage {
 		return clockwork.WithTimeout(ctx, wall, Timeout)
 	}
@@ -174,7 +181,11 @@ func requestContext(ctx context.Context, req *protocol.Command, abandoned func()
 	if protocol.CodecOf[protocol.PopHeader]("rmq").Decode(req.Fields, &h) != nil {
 		return context.WithCancel(ctx)
 	}
-	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), wall, time.Duration(h.PollMs)*time.Millisecond+Timeout)
+	timeout := time.Duration(h.PollMs)*time.Millisecond + Timeout
+	if h.PollMs == 0 {
+		timeout = immediatePopTimeout
+	}
+	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), wall, timeout)
 	unwatch := context.AfterFunc(ctx, func() {
 		switch cause := context.Cause(ctx); {
 		case errors.Is(cause, errMasterReplaced):

@@ -49,7 +49,7 @@ func pollTimeField(code int32) string {
 	switch code {
 	case protocol.PullMessage, protocol.LitePullMessage:
 		return "suspendTimeoutMillis"
-	case protocol.PopMessage, protocol.PopLiteMessage:
+	case protocol.PopMessage, protocol.PopLiteMessage, protocol.Notification:
 		return "pollTime"
 	}
 	return ""
@@ -150,10 +150,11 @@ func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Com
 
 // attempt sends a request once, and reports whether it has found no master and may be sent again. m may be nil.
 //
-// When m is replaced, the request is abandoned at once if it is a pull or has not been sent. A running former master
+// When m is replaced, the request is abandoned at once if it only reads or has not been sent. A running former master
 // completes the others: an abandoned send would have an unknown outcome, and an abandoned pop could still take messages.
 func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command, connect ConnectFunc) (_ *protocol.Command, repeatable bool, _ error) {
-	isPull, connected := req.Code == protocol.PullMessage || req.Code == protocol.LitePullMessage, make(chan struct{})
+	onlyReads := req.Code == protocol.PullMessage || req.Code == protocol.LitePullMessage || req.Code == protocol.Notification
+	connected := make(chan struct{})
 	var addr string // set before connected is closed
 	if m != nil {
 		defer cl.pollWhile(&cl.poller.active)()
@@ -163,10 +164,10 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 		defer context.AfterFunc(m.replaced, func() {
 			select {
 			case <-connected:
-				if addr != m.addr && !isPull { // a slave is relaying it, or it went to the successor
+				if addr != m.addr && !onlyReads { // a slave is relaying it, or it went to the successor
 					return
 				}
-				if !isPull && cl.isRunning(attemptCtx, m, began) {
+				if !onlyReads && cl.isRunning(attemptCtx, m, began) {
 					return
 				}
 			default:
@@ -196,6 +197,10 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 // holdTime returns for how long after its arrival a request may be sent again.
 func holdTime(req *protocol.Command) time.Duration {
 	const maxPollMs = 600_000 // as on the Broker
+	// The new master must get a pop before a notification request waits there. The caller's probe, which does not wait, is held.
+	if req.Code == protocol.Notification && rpc.IntField(req, "pollTime") > 0 {
+		return 0
+	}
 	// A lite pop fails instead, so that its caller restores the subscription on the new master.
 	if field := pollTimeField(req.Code); field != "" && req.Code != protocol.PopLiteMessage {
 		return maxHold + time.Duration(min(max(rpc.IntField(req, field), 0), maxPollMs))*time.Millisecond

@@ -47,13 +47,14 @@ type Broker interface {
 type Local struct {
 	broker  Broker
 	remote  *Cluster
-	drained *loadingCache[bool] // by topic: the NameServers list this Broker without write permission
-	reached sync.Map            // the names of the other Brokers that requests were forwarded to
+	drained *loadingCache[bool]     // by topic: the NameServers list this Broker without write permission
+	others  *loadingCache[[]string] // by topic: see OtherReadableBrokers
+	reached sync.Map                // the names of the other Brokers that requests were forwarded to
 }
 
 // NewLocal returns a Local for b. cfg is used to reach the NameServers and the other Brokers.
 func NewLocal(b Broker, cfg Config) *Local {
-	return &Local{broker: b, remote: NewCluster(cfg), drained: newLoadingCache[bool](wall)}
+	return &Local{broker: b, remote: NewCluster(cfg), drained: newLoadingCache[bool](wall), others: newLoadingCache[[]string](wall)}
 }
 
 // SetDial replaces the dialer for the NameServers and the other Brokers. The simulator calls it before the first request.
@@ -186,6 +187,33 @@ func (l *Local) IsDrained(ctx context.Context, local Part) bool {
 		}), err
 	})
 	return drained || !local.isWritable()
+}
+
+// OtherReadableBrokers returns the sorted names of the other Brokers from which a topic can be consumed. It sends no query
+// if this is the only replica group, which consumers' heartbeats keep checking (SameHost). The caller must not modify the result.
+func (l *Local) OtherReadableBrokers(ctx context.Context, topic string) []string {
+	known := l.remote.known.all()
+	if _, registered := known[l.broker.Name()]; registered && len(known) == 1 {
+		return nil
+	}
+	others, _ := l.others.getQuickly(ctx, topic, func(ctx context.Context) (names []string, _ error) {
+		route, err := l.remote.fetchRoute(ctx, topic)
+		if rpc.Rejected(err, protocol.TopicNotExist) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		l.remote.checkBrokers(ctx, route)
+		for _, q := range route.QueueDatas {
+			if q.BrokerName != l.broker.Name() && q.Perm&protocol.PermRead != 0 && q.ReadQueueNums > 0 {
+				names = append(names, q.BrokerName)
+			}
+		}
+		slices.Sort(names)
+		return names, nil
+	})
+	return others
 }
 
 // DrainTargets returns the Brokers to forward sends to when this Broker has lost write permission for the topic.
