@@ -112,14 +112,14 @@ func (r *reviewer) describeBacklog(g *Group) say.Phrase {
 	}
 	if g.Online != nil && g.Online.ConsumeType == protocol.ConsumeActively && 2*g.Inflight <= g.Lag {
 		text = say.T("{1} Messages wait until the application calls poll, pull or receive.", text)
-		targets := 0
+		topics := 0
 		for topic := range g.Online.SubscriptionTable {
 			if !message.IsRetryTopic(topic) {
-				targets += len(r.Parts(topic))
+				topics++
 			}
 		}
-		if targets > 1 && !reports.listsQueues {
-			text = say.T("{1} A SimpleConsumer waits on one topic and Broker at a time, for up to its await duration. This group has {2} such pairs, and messages wait in the others meanwhile: receive in parallel, or use a PushConsumer.", text, targets)
+		if topics > 1 && !reports.listsQueues {
+			text = say.T("{1} A SimpleConsumer waits on one of its {2} topics at a time, for up to its await duration: receive in parallel.", text, topics)
 		}
 	}
 	return text

@@ -128,7 +128,7 @@ func TestARollingSubscriptionChangeLosesNothing(t *testing.T) {
 	}
 }
 
-// A simple consumer polls one Broker at a time, so a Broker may get none of its pops for longer than the grace period.
+// A simple consumer polls one topic at a time, so a Broker may get none of its pops for longer than the grace period.
 func TestABrokerOnTheProxysHostKnowsAConsumerBeforeItsFirstPop(t *testing.T) {
 	t.Parallel()
 	c, _ := standalone(t, shortThresholds)
