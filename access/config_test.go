@@ -9,7 +9,7 @@ import (
 )
 
 func TestIncompleteInternalCredentialsAreRejected(t *testing.T) {
-	for _, text := range []string{`{"username":"inner","password":"hunter2"}`, `{"accessKey":"inner","secretkey":"hunter2"}`, `{"secretKey":"hunter2"}`, `inner:hunter2`} {
+	for _, text := range []string{`{"username":"inner","password":"hunter2"}`, `{"accessKey":"inner","secret":"hunter2"}`, `{"secretKey":"hunter2"}`, `inner:hunter2`} {
 		_, err := InnerKeys(text)
 		require.EqualError(t, err, `innerClientAuthenticationCredentials: {"accessKey":"NAME","secretKey":"PASSWORD"} is needed`, text)
 	}

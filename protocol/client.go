@@ -70,7 +70,7 @@ type SubscriptionData struct {
 }
 
 type UnregisterClientHeader struct {
-	ClientID      string `rmq:"clientID,required"`
+	ClientID      string `rmq:"clientID"` // NewLife.RocketMQ sends none
 	ProducerGroup string `rmq:"producerGroup,omitempty"`
 	ConsumerGroup string `rmq:"consumerGroup,omitempty" names:"group"`
 	RPC

@@ -63,8 +63,19 @@ func intact(iter *jsoniter.Iterator) bool {
 	return iter.Error == nil || errors.Is(iter.Error, io.EOF)
 }
 
+var headerMembers = []string{"code", "flag", "opaque", "version", "language", "remark", "extFields"}
+
+// headerMember returns the member that fastjson 1 reads from a key, or "". It ignores case, '_' and '-'.
+func headerMember(key string) string {
+	i := fastjson.Ordinal(headerMembers, key)
+	if i < 0 || strings.ContainsAny(key, "0123456789") { // a key is not an ordinal
+		return ""
+	}
+	return headerMembers[i]
+}
+
 func readAnyMember(iter *jsoniter.Iterator, key string, c *Command, fields []Field) {
-	switch key {
+	switch key = headerMember(key); key {
 	case "code":
 		c.Code = readAnyInt32(iter, key)
 	case "flag":

@@ -19,3 +19,9 @@ func TestHeadersInTheDialectOfFastjson(t *testing.T) {
 		require.Equal(t, []Field{{Key: "properties", Value: "TAGS\x01a\x02"}}, c.Fields)
 	}
 }
+
+func TestHeaderKeysMatchAsInFastjson1(t *testing.T) {
+	var c Command
+	require.NoError(t, decodeJSON([]byte(`{"Code":105,"OPAQUE":7,"ext_fields":{"Topic":"T"},"0":1}`), &c, nil))
+	require.Equal(t, Command{Code: 105, Opaque: 7, Fields: []Field{{Key: "Topic", Value: "T"}}}, c)
+}

@@ -53,13 +53,13 @@ var decoder = func() jsoniter.API {
 // Unmarshal decodes data into v, a pointer. It accepts integer keys without quotes, struct keys as objects or as
 // strings that hold JSON, strings in single quotes, and numbers and booleans in quotes. As in Java, it skips unknown
 // members, and null sets a plain field to its zero. An interface receives numbers as json.Number. MaxDepth limits the
-// nesting. Unmarshal keeps no part of data.
+// nesting. A key matches a struct field regardless of case, '_' and '-'. Unmarshal keeps no part of data.
 func Unmarshal(data []byte, v any) error {
 	strict, err := normalise(data)
 	if err != nil {
 		return err
 	}
-	if err := decoder.Unmarshal(strict, v); err != nil {
+	if err := decoder.Unmarshal(withExactKeys(strict, reflect.TypeOf(v)), v); err != nil {
 		return fmt.Errorf("fastjson: %w", err)
 	}
 	return nil

@@ -195,7 +195,7 @@ func TestUnmarshalScalars(t *testing.T) {
 		in   string
 		want func(b *bean)
 	}{
-		{`{"I":3}`, func(*bean) {}},
+		{`{"I":3}`, func(b *bean) { b.I = 3 }},
 		{`{i:3}`, func(b *bean) { b.I = 3 }},
 		{`{'i':3,'s':'x\'y"z'}`, func(b *bean) { b.I, b.S = 3, `x'y"z` }},
 		{`{"i":"3"}`, func(b *bean) { b.I = 3 }},
