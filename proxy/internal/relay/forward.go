@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -105,10 +106,20 @@ func (r *request) toQueue(ctx context.Context, timeout time.Duration) (*protocol
 	return r.call(ctx, broker, timeout)
 }
 
+// normalizeBody decodes the JSON body and encodes it again, so that the Broker reads the names that the Proxy has
+// authorized. Releases of Apache RocketMQ differ in how they match keys.
+func (r *request) normalizeBody(body any) (err error) {
+	if err := rpc.DecodeBody(&r.cmd, body); err != nil {
+		return err
+	}
+	r.cmd.Body, err = fastjson.Marshal(body)
+	return err
+}
+
 // lock forwards LOCK_BATCH_MQ and UNLOCK_BATCH_MQ. Clients send one request per Broker.
 func lock(ctx context.Context, r *request, _ *protocol.RPC) (*protocol.Command, error) {
 	var body protocol.LockBatch
-	if err := rpc.DecodeBody(&r.cmd, &body); err != nil {
+	if err := r.normalizeBody(&body); err != nil {
 		return nil, err
 	}
 	if len(body.MQSet) == 0 {

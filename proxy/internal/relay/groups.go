@@ -218,7 +218,7 @@ func queryGroup[H any](ctx context.Context, r *request, _ *H) (*protocol.Command
 
 func checkClientConfig(ctx context.Context, r *request, _ *protocol.RPC) (*protocol.Command, error) {
 	var body protocol.CheckClientConfigBody
-	if err := rpc.DecodeBody(&r.cmd, &body); err != nil {
+	if err := r.normalizeBody(&body); err != nil {
 		return nil, err
 	}
 	if body.SubscriptionData == nil {
