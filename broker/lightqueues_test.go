@@ -104,6 +104,10 @@ func TestLightQueuesAndGroupsExistWithoutBeingCreated(t *testing.T) {
 func TestInvalidLightQueueRequests(t *testing.T) {
 	b := newBareBroker(t, func(c *Config) { withLightQueues(c); c.EnableLmqQuota, c.MaxLmqConsumeQueueNum = true, 1 })
 	b.mustSend("T", "properties="+props("INNER_MULTI_DISPATCH=%LMQ%#"), "m")
+	var many []string
+	for i := range 3000 {
+		many = append(many, fmt.Sprint("%LMQ%", i))
+	}
 	long, end := strings.Repeat("n", 10_000), b.store.Marks().Appended
 	send := func(pairs string) string { return sendFields("T", "properties="+props(pairs)) }
 	for _, c := range []struct {
@@ -116,7 +120,7 @@ func TestInvalidLightQueueRequests(t *testing.T) {
 		{protocol.SendMessage, send("__LITE_TOPIC=a\x00"), protocol.MessageIllegal, `contains '\x00'`},
 		{protocol.SendMessage, send("__LITE_TOPIC=a,%LMQ%#"), protocol.MessageIllegal, "contains ','"},
 		{protocol.SendMessage, send("__LITE_TOPIC=" + long), protocol.MessageIllegal, "the limit is 255"},
-		{protocol.SendMessage, send("DELAY=1 INNER_MULTI_DISPATCH=%LMQ%a" + strings.Repeat(",%LMQ%a", 3000)), protocol.MessageIllegal, "lists 3001 queues"},
+		{protocol.SendMessage, send("DELAY=1 INNER_MULTI_DISPATCH=" + strings.Join(many, ",")), protocol.MessageIllegal, "fit into the properties"},
 		{protocol.SendMessage, send("__LITE_TOPIC=second"), protocol.LMQQuotaExceeded, "maxLmqConsumeQueueNum=1"},
 		{protocol.SendMessage, send("__LITE_TOPIC=second DELAY=1"), protocol.LMQQuotaExceeded, "maxLmqConsumeQueueNum=1"},
 		{protocol.PullMessage, pullFields("T", 0, "liteTopic="+long), protocol.InvalidParameter, "the limit is 255"},

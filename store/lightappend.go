@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -58,20 +57,17 @@ func (l *lightQueues) encode(a *appendRequest, m *message.Message, isCopy bool) 
 	if isCopy && !enters && r.topic == "" {
 		return l.s.encodeRecord(a, m, isCopy)
 	}
-	r.names, _ = m.Property(message.PropInnerMultiDispatch)
-	if err := r.checkNames(); err != nil {
-		if !isCopy {
-			return err
-		}
-		r.names = "" // accepted while light queues were disabled; the delivery to its topic must not fail
+	changed := *m
+	changed.RemoveProperty(message.PropInnerMultiOffset)
+	// A copy with an invalid list was accepted while light queues were disabled; the delivery to its topic must not fail.
+	if err := r.readNames(&changed); err != nil && !isCopy {
+		return err
 	}
 	if !isCopy {
 		if err := l.admit(a, &r); err != nil {
 			return err
 		}
 	}
-	changed := *m
-	changed.RemoveProperty(message.PropInnerMultiOffset)
 	if r.names != "" {
 		r.space = (strings.Count(r.names, ",")+1)*len(offsetSpace) - 1
 		if !enters { // the offsets are added on delivery, which must not fail
@@ -114,16 +110,19 @@ func withoutLightOffsets(m *message.Message) *message.Message {
 	return m
 }
 
-// checkNames validates the list of names.
-func (r *lightRecord) checkNames() error {
-	if r.names == "" {
+// readNames validates the list in INNER_MULTI_DISPATCH and sets r.names. It removes empty and repeated names, also from
+// the message, because each name in a record has one offset.
+func (r *lightRecord) readNames(m *message.Message) error {
+	listed, _ := m.Property(message.PropInnerMultiDispatch)
+	if listed == "" {
 		return nil
 	}
-	if n := strings.Count(r.names, ",") + 1; n > maxLightQueuesPerMessage {
-		return invalidLightQueue("%s lists %d queues, the limit is %d", message.PropInnerMultiDispatch, n, maxLightQueuesPerMessage)
-	}
-	seen := make([]string, 0, 8)
-	for name := range strings.SplitSeq(r.names, ",") {
+	names, size := make([]string, 0, 8), 0
+	seen := map[string]bool{"": true, r.topic: true}
+	for name := range strings.SplitSeq(listed, ",") {
+		if seen[name] {
+			continue
+		}
 		if err := CheckLightQueueName(name); err != nil {
 			return err
 		}
@@ -132,10 +131,18 @@ func (r *lightRecord) checkNames() error {
 				return invalidLightQueue("the lite topic in %q is blank, so no consumer could acknowledge it", name)
 			}
 		}
-		if name == r.topic || slices.Contains(seen, name) {
-			return invalidLightQueue("the name %q is listed twice", name)
+		if size += len(name) + len(",") + len(offsetSpace); size > message.MaxPropertiesBytes {
+			return invalidLightQueue("only %d of the queues in %s fit into the properties with their offsets", len(names), message.PropInnerMultiDispatch)
 		}
-		seen = append(seen, name)
+		seen[name] = true
+		names = append(names, name)
+	}
+	switch r.names = strings.Join(names, ","); r.names {
+	case listed:
+	case "":
+		m.RemoveProperty(message.PropInnerMultiDispatch)
+	default:
+		m.SetProperty(message.PropInnerMultiDispatch, r.names)
 	}
 	return nil
 }

@@ -27,8 +27,6 @@ import (
 
 const (
 	maxLightNameBytes = 255 // the name is a directory name
-	// maxLightQueuesPerMessage limits the list in INNER_MULTI_DISPATCH.
-	maxLightQueuesPerMessage = 256
 	// maxLightQueues bounds the memory if enableLmqQuota is off.
 	maxLightQueues = handover.MaxLightQueues
 )

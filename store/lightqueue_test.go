@@ -112,10 +112,8 @@ func TestInvalidLightQueueNamesAreRejected(t *testing.T) {
 		"%LMQ%a\x00":                          `contains '\x00'`,
 		"%LMQ%" + strings.Repeat("n", 10_000): "has 10005 bytes, the limit is 255",
 		"%LMQ%a,T":                            `"T" does not begin with %LMQ%`,
-		"%LMQ%a,":                             `"" does not begin with %LMQ%`,
-		"%LMQ%a,%LMQ%a":                       "listed twice",
 		"%LMQ%\xff":                           "not UTF-8",
-		strings.Join(thousands, ","):          "lists 2000 queues, the limit is 256",
+		strings.Join(thousands, ","):          "fit into the properties",
 	} {
 		for _, topic := range []string{"T", message.TimerTopic} {
 			_, err := s.Put(lightMessage(topic, names, "m"))

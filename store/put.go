@@ -107,7 +107,9 @@ func (s *Store) PutBatch(ms []message.Message) ([]Receipt, error) {
 	}
 	a := appendRequestPool.Get().(*appendRequest)
 	defer a.free()
+	size := 0 // without record headers, which a producer cannot count
 	for i := range ms {
+		size += len(ms[i].Body) + len(ms[i].Properties)
 		if ms[i].Topic != ms[0].Topic || ms[i].QueueID != ms[0].QueueID {
 			return nil, fmt.Errorf("%w: the batch has messages for several queues", ErrMessageIllegal)
 		}
@@ -119,8 +121,8 @@ func (s *Store) PutBatch(ms []message.Message) ([]Receipt, error) {
 			return nil, err
 		}
 	}
-	if len(a.buf) > s.config().MaxMessageSize+maxExtraBytes {
-		return nil, fmt.Errorf("%w: batch of %d bytes, maxMessageSize=%d", ErrMessageIllegal, len(a.buf), s.config().MaxMessageSize)
+	if size > s.config().MaxMessageSize+maxExtraBytes {
+		return nil, fmt.Errorf("%w: batch of %d bytes, maxMessageSize=%d", ErrMessageIllegal, size, s.config().MaxMessageSize)
 	}
 	if err := s.endGroup(a, ms[0].Topic, ms[0].QueueID); err != nil {
 		return nil, err
@@ -180,8 +182,6 @@ func (s *Store) encodeRecord(a *appendRequest, m *message.Message, isCopy bool) 
 	switch {
 	case cfg.BrokerRole == Slave:
 		return errSlave
-	case m.Body == nil:
-		return fmt.Errorf("%w: no body", ErrMessageIllegal)
 	case len(m.Body) > cfg.MaxMessageSize && !isCopy:
 		return fmt.Errorf("%w: body of %d bytes, maxMessageSize=%d", ErrMessageIllegal, len(m.Body), cfg.MaxMessageSize)
 	case len(m.Topic) > message.MaxRetryTopicBytes,

@@ -28,7 +28,6 @@ func TestPutLimits(t *testing.T) {
 	s := newStore(t, vfs.NewMem(), smallConfig("/store"))
 	defer s.Close()
 	for name, change := range map[string]func(m *message.Message){
-		"no body":     func(m *message.Message) { m.Body = nil },
 		"big body":    func(m *message.Message) { m.Body = make([]byte, 4<<20+1) },
 		"record":      func(m *message.Message) { m.Body = make([]byte, 8<<10) }, // larger than a segment
 		"long topic":  func(m *message.Message) { m.Topic = strings.Repeat("t", 128) },
@@ -55,6 +54,22 @@ func TestPutLimits(t *testing.T) {
 	mustPut(t, s, m)
 	_, ms := mustGet(t, s, GetRequest{Topic: m.Topic, MaxMsgs: 1})
 	require.Equal(t, m.Topic, ms[0].Topic)
+}
+
+func TestEmptyBodiesSurviveACrash(t *testing.T) {
+	disk := vfs.NewMem()
+	s := newStore(t, disk, smallConfig("/store"))
+	empty := newMessage("T", 0, "")
+	empty.Body = nil
+	for _, m := range []*message.Message{empty, newMessage("T", 0, "x"), empty} {
+		mustPut(t, s, m)
+	}
+	s.release()
+	s = newStore(t, disk, smallConfig("/store"))
+	defer s.Close()
+	_, ms := mustGet(t, s, GetRequest{Topic: "T", MaxMsgs: 9})
+	require.Len(t, ms, 3)
+	require.Empty(t, ms[2].Body)
 }
 
 func TestPreparedEntersNoQueue(t *testing.T) {
