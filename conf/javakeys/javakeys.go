@@ -21,9 +21,13 @@ func Ignored(targets ...any) []string {
 	})
 }
 
-// Meaningless returns the Apache RocketMQ keys that rocketd ignores silently, without a start-up warning.
+// Meaningless returns the Apache RocketMQ keys whose update at run time succeeds without effect: those without a
+// start-up warning, and those that throttle consumers.
 func Meaningless(targets ...any) []string {
-	return slices.DeleteFunc(Ignored(targets...), func(key string) bool { _, promised := Promises[key]; return promised })
+	return slices.DeleteFunc(Ignored(targets...), func(key string) bool {
+		promise, promised := Promises[key]
+		return promised && promise.Text != throttlingWarning
+	})
 }
 
 // tlsKeys: org.apache.rocketmq.remoting.netty.TlsSystemConfig, whose keys are system properties.

@@ -40,3 +40,11 @@ func TestKeysOfJava(t *testing.T) {
 		lower[strings.ToLower(key)] = key
 	}
 }
+
+func TestThrottlingKeysWarnAndCanBeUpdated(t *testing.T) {
+	for _, key := range []string{"coldDataFlowControlEnable", "disableConsumeIfConsumerReadSlowly"} {
+		require.Contains(t, Promises[key].Text, "consumeLimits")
+		require.Contains(t, Meaningless(), key)
+	}
+	require.NotContains(t, Meaningless(), "totalReplicas")
+}

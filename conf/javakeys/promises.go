@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // promises.go: start-up warnings for Apache RocketMQ keys that have no effect in rocketd, although an operator may rely
-// on them for replication, retention or security. An entry does not apply to a server that supports its key.
+// on them for replication, retention, security or overload protection. An entry does not apply to a server that supports
+// its key.
 
 package javakeys
 
@@ -14,6 +15,8 @@ type Promise struct {
 
 const replicaWarning = "this key has no effect: inSyncReplicas sets how many replicas must acknowledge a send, and electionVoters enables automatic failover"
 
+const throttlingWarning = "this key has no effect: consumeLimits sets a rate limit for a consumer group"
+
 // Promises maps each unsupported configuration key that operators may rely on to its start-up warning.
 var Promises = map[string]Promise{
 	"totalReplicas":        {"0 1", replicaWarning, false},
@@ -21,6 +24,9 @@ var Promises = map[string]Promise{
 	"lockInStrictMode":     {"false", "this key has no effect: a queue lock is granted by one Broker, without a quorum of its replica group", false},
 
 	"authenticationEnabled": {"false", "this key protects only Brokers: a NameServer needs namesrvAuthenticationEnabled", false},
+
+	"coldDataFlowControlEnable":          {"false", throttlingWarning, false},
+	"disableConsumeIfConsumerReadSlowly": {"false", throttlingWarning, false},
 
 	"socksProxyConfig": {"{}", "SOCKS proxies are not supported: connections to NameServers are direct", false},
 
