@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // admin_config.go: UPDATE_BROKER_CONFIG(25), GET_BROKER_CONFIG(26). Java: AdminBrokerProcessor, Configuration.
-// Outcomes: 25: Success, with a remark if the change was not saved; NoPermission for a key that must not change;
-// InvalidParameter for an invalid value.
+// Outcomes: 25: Success, with a remark if the change was not saved or has no effect; NoPermission for a key that must
+// not change; InvalidParameter for an invalid value.
 // Deviations: Java changes every key except a few denied ones, stores unknown keys, and ignores values that it cannot
 // parse. rocketd changes only keys tagged `hot` (CVE-2023-33246, CVE-2023-37582); see applyChanges. An update is
 // atomic, and only the changed lines of the configuration file are rewritten. The advertised address can be changed
@@ -47,6 +47,8 @@ func (b *Broker) updateBrokerConfig(_ context.Context, c *remoting.Call, _ *prot
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
+	ignored := b.dropIgnoredKeys(changes)
+	c.SetStatus(protocol.Success, ignored)
 	b.configUpdates.mu.Lock()
 	defer b.configUpdates.mu.Unlock()
 	next := *b.cfg.Load()
@@ -59,7 +61,7 @@ func (b *Broker) updateBrokerConfig(_ context.Context, c *remoting.Call, _ *prot
 	delete(persisted, "listenPort")
 	if warning := settings.RestartWarning(persisted, b.persistChanges(persisted)); warning != "" {
 		b.log.Warn().Msg(warning)
-		c.SetStatus(protocol.Success, warning)
+		c.SetStatus(protocol.Success, strings.TrimSuffix(warning+"; "+ignored, "; "))
 	}
 	if err := b.store.SetConfig(next.Config); err != nil {
 		return nil, err
@@ -112,13 +114,25 @@ func (b *Broker) parseChanges(text []byte) (map[string]string, error) {
 		case err != nil:
 			return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 		}
-		if slices.Contains(b.deps.Meaningless, p.Key) {
-			b.log.Info().Str("key", p.Key).Msg("ignored the update of a configuration key that has no effect in rocketd")
-			continue
-		}
 		changes[p.Key] = strings.TrimSpace(p.Value)
 	}
 	return changes, nil
+}
+
+// dropIgnoredKeys removes the keys that have no effect from changes. It returns a remark that names them, or "".
+func (b *Broker) dropIgnoredKeys(changes map[string]string) string {
+	var ignored []string
+	for _, key := range b.deps.Meaningless {
+		if _, ok := changes[key]; ok {
+			b.log.Info().Str("key", key).Msg("ignored the update of a configuration key that has no effect in rocketd")
+			ignored = append(ignored, key)
+			delete(changes, key)
+		}
+	}
+	if len(ignored) == 0 {
+		return ""
+	}
+	return "these keys have no effect in rocketd and were ignored: " + strings.Join(ignored, ", ")
 }
 
 func truncateKey(key string) string {

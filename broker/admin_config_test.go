@@ -260,8 +260,12 @@ func TestNameServersChangeFromLocalhost(t *testing.T) {
 func TestUpdatesOfIgnoredKeysSucceed(t *testing.T) {
 	b := newConfiguredBroker(t)
 	b.deps.Meaningless = []string{"waitTimeMillsInSendQueue"}
-	b.mustCall(protocol.UpdateBrokerConfig, "", "waitTimeMillsInSendQueue=1000\n")
+	const remark = "these keys have no effect in rocketd and were ignored: waitTimeMillsInSendQueue"
+	require.Equal(t, remark, b.mustCall(protocol.UpdateBrokerConfig, "", "waitTimeMillsInSendQueue=1000\n").Remark)
 	require.Equal(t, confText, b.confFile())
+	require.Equal(t, remark, b.mustCall(protocol.UpdateBrokerConfig, "", "waitTimeMillsInSendQueue=1000\ntraceOn=false\n").Remark)
+	require.False(t, b.cfg.Load().TraceOn)
+	require.Equal(t, protocol.NoPermission, b.call(protocol.UpdateBrokerConfig, "", "waitTimeMillsInSendQueue=1000\nunknown=1\n").Code)
 }
 
 func TestExpressionsCanBeSwitchedOnAtRunTime(t *testing.T) {
