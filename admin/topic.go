@@ -19,6 +19,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -266,8 +267,13 @@ func deleteTopic(s *session, o parsedOptions) error {
 		return err
 	}
 	skipped := s.failed
+	printed := map[string]bool{"": true, unsetRemark: true}
 	if err := s.eachBroker(masters, func(addr string) error {
-		_, err := s.CallServer(addr, ask.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: topic}))
+		resp, err := s.CallServer(addr, rpc.AsTool(ask.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: topic})))
+		if err == nil && !printed[resp.Remark] {
+			printed[resp.Remark] = true
+			s.warn(errors.New(resp.Remark))
+		}
 		return err
 	}); err != nil {
 		return err

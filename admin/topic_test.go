@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/rpc"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 )
@@ -104,6 +105,16 @@ func TestUpdateTopicFailures(t *testing.T) {
 		require.Empty(t, out)
 		require.Zero(t, code)
 	}
+}
+
+func TestDeleteTopicPrintsTheBrokersRemark(t *testing.T) {
+	c := newCluster(t)
+	c.script(masterAddr, protocol.DeleteTopicInBroker, response{remark: "scheduled messages are deleted too"})
+	out, errs, code := c.run("deleteTopic", "-t", "T1", "-c", "DefaultCluster", "--strict")
+	require.True(t, rpc.FromTool(c.last()))
+	require.Equal(t, "scheduled messages are deleted too\n", errs)
+	require.NotContains(t, out, "scheduled")
+	require.Zero(t, code)
 }
 
 func TestDeleteTopic(t *testing.T) {

@@ -215,7 +215,7 @@ func (q *queueConn) bounds(ctx context.Context) (offsetRange, error) {
 // topic.
 func (q *queueConn) allBounds(ctx context.Context) (map[int32]offsetRange, error) {
 	var stats protocol.TopicStats
-	err := q.callJSON(ctx, protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: q.topic}), &stats)
+	err := q.callJSON(ctx, rpc.AsTool(protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: q.topic})), &stats)
 	if rpc.Rejected(err, protocol.TopicNotExist) {
 		return nil, nil
 	}

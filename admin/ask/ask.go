@@ -82,6 +82,8 @@ func Request[T any](code int32, header T) *protocol.Command {
 	case protocol.SendMessage, protocol.SendMessageV2, protocol.PullMessage, protocol.QueryConsumerOffset, protocol.UpdateConsumerOffset,
 		protocol.SearchOffsetByTimestamp, protocol.GetMaxOffset, protocol.GetMinOffset:
 		req.SetField("lo", "false") // the tools address physical queues, also of static topics
+	case protocol.GetTopicStatsInfo, protocol.GetAllTopicConfig, protocol.GetAllSubscriptionGroupConfig:
+		return rpc.AsTool(req)
 	}
 	return req
 }

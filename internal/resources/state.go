@@ -19,6 +19,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/acl"
 	"rocketd/internal/attribute"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -36,7 +37,7 @@ type Broker struct {
 }
 
 func (b *Broker) get(code int32, into any) error {
-	resp, err := b.Call(protocol.NewRequest(code, &protocol.Empty{}))
+	resp, err := b.Call(rpc.AsTool(protocol.NewRequest(code, &protocol.Empty{})))
 	if err != nil || len(resp.Body) == 0 {
 		return err
 	}
