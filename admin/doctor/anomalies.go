@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// anomalies.go: observations about messages that the Brokers have delivered again, or without the requested delay.
+// anomalies.go: observations about messages that the Brokers have delivered again, or without the requested delay,
+// filter or namespace.
 
 package doctor
 
@@ -30,6 +31,8 @@ var delayCauses = map[string]say.Phrase{
 	diagnostics.DelayNotMillis:    say.T("Their delivery time is in seconds or is a duration, so they were delivered at once. It must be a Unix time in milliseconds."),
 	diagnostics.DelayInBatch:      say.T("They were sent in a batch, which cannot be delayed, so they were delivered at once. Send them singly."),
 	diagnostics.DelayFired:        say.T("They have TIMER_OUT_MS from an earlier delivery, so they were delivered at once. Send a new message instead of a received one."),
+
+	diagnostics.DelayStartDeliverTime: say.T("They have __STARTDELIVERTIME, which needs enableStartDeliverTime=true, so they were delivered at once."),
 }
 
 // anomaliesOf corrects the causes that a Broker has guessed before it saw that members share a queue.
@@ -60,7 +63,7 @@ func (r *reviewer) note(lines []say.Phrase) {
 
 func (r *reviewer) reviewAnomalies() {
 	r.reviewTransactions()
-	var again, mistimed, notes []say.Phrase
+	var again, mistimed, ignored, notes []say.Phrase
 	for _, a := range r.sumByCause(anomaliesOf) {
 		if g := r.groups[a.Group]; !r.concerns(a.Group, a.Topic) || a.Group != "" && (g == nil || r.RouteTo(g) != "") {
 			continue
@@ -81,6 +84,13 @@ func (r *reviewer) reviewAnomalies() {
 			if a.Cause != diagnostics.DelayPast || a.Count >= minFailures { // an application may schedule what is already due
 				to = &mistimed
 			}
+		} else if a.Cause == diagnostics.IgnoredNamespace {
+			line = say.T("{1}: namespaceV2={2} does not separate topics or groups. Give each environment its own names, or its own cluster.",
+				a.Topic, a.Remark)
+			to = &ignored
+		} else if a.Cause == diagnostics.IgnoredFilter {
+			line = say.T("{1} gets all messages of {2}, because its filter is invalid: {3}.", a.Group, a.Topic, a.Remark)
+			to = &ignored
 		} else {
 			line = say.T("{1}: {2}", a.Topic, say.T("{1} ({2})", a.Cause, a.Count))
 		}
@@ -99,5 +109,6 @@ func (r *reviewer) reviewAnomalies() {
 	}
 	r.observe(say.T("messages were delivered again"), again...)
 	r.observe(say.T("messages do not get the requested delay"), mistimed...)
+	r.observe(say.T("client settings have no effect"), ignored...)
 	r.note(notes)
 }

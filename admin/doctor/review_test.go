@@ -27,6 +27,10 @@ func TestReviewWithholdsTheAllClear(t *testing.T) {
 	for want, inject := range map[string]func(*fixture){
 		"^, $": func(*fixture) {},
 		"no messages arrive in billing.*never received.*another cluster": func(p *fixture) { newest(p, 0, time.Hour) },
+
+		"requested delay.*enableStartDeliverTime=true": report(`{"anomalies":[{"topic":"billing","cause":"delay-start-deliver-time","count":1}]}`),
+		"no effect.*namespaceV2=test":                  report(`{"anomalies":[{"topic":"billing","cause":"namespace-ignored","remark":"test"}]}`),
+		"no effect.*filter is invalid":                 report(`{"anomalies":[{"topic":"billing","group":"billing","cause":"filter-ignored"}]}`),
 		"no message since.*Producers of shop": func(p *fixture) {
 			newest(p, 5, time.Hour)
 			respond(p, protocol.GetAllProducerInfo, `{"data":{"shop":[{}],"CLIENT_INNER_PRODUCER":[{}]}}`)

@@ -30,6 +30,11 @@ const (
 	DelayNotMillis    = "delay-not-milliseconds"
 	DelayInBatch      = "delay-in-batch"
 	DelayFired        = "delay-already-fired" // the message has TIMER_OUT_MS, as one has that a consumer sends again
+
+	DelayStartDeliverTime = "delay-start-deliver-time" // the message has __STARTDELIVERTIME, but enableStartDeliverTime=false
+
+	IgnoredNamespace = "namespace-ignored" // counts requests; the remark is their namespaceV2
+	IgnoredFilter    = "filter-ignored"    // counts pulls; the remark says why their expression is invalid
 )
 
 // Expire drops the entries whose most recent event precedes a time.
