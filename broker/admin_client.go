@@ -70,6 +70,7 @@ func (b *Broker) systemTopics(_ context.Context, c *remoting.Call, _ *protocol.E
 		names[topic.TopicName] = true
 	}
 	names[checkpointTopic] = true
+	names = permittedEntries(b, c, names, remoting.OnTopic)
 	return nil, c.SetJSONBody(protocol.TopicList{TopicList: slices.Sorted(maps.Keys(names))})
 }
 

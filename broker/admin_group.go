@@ -134,6 +134,7 @@ func (b *Broker) allGroupConfig(_ context.Context, c *remoting.Call, req *protoc
 		return nil, err
 	}
 	groups, version := b.groups.All()
+	groups = permittedEntries(b, c, groups, remoting.OnGroup)
 	total := int32(len(groups))
 	part, err := page(groups, req.GroupSeq, req.MaxGroupNum, req.DataVersion, version)
 	if err != nil {
@@ -141,7 +142,7 @@ func (b *Broker) allGroupConfig(_ context.Context, c *remoting.Call, req *protoc
 	}
 	body := protocol.GroupConfigTable{
 		DataVersion:            version,
-		ForbiddenTable:         b.groups.ForbiddenTable(),
+		ForbiddenTable:         permittedEntries(b, c, b.groups.ForbiddenTable(), remoting.OnGroup),
 		SubscriptionGroupTable: part,
 	}
 	return &protocol.GroupConfigTableResult{TotalGroupNum: &total}, c.SetJSONBody(body)

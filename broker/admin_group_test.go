@@ -19,7 +19,7 @@ func TestCreateGroupResponses(t *testing.T) {
 		{"created", create, "", `{"groupName":"G1"}`, 0, ""},
 		{"path", create, "", `{"groupName":"../G1"}`, 29, "The specified group: ../G1" + illegal},
 		{"blank", create, "", `{"groupName":""}`, 29, "The specified group is blank."},
-		{"long", create, "", `{"groupName":"` + strings.Repeat("g", 121) + `"}`, 29, "The specified group: " + strings.Repeat("g", 121) + ", is longer than group max length: 120"},
+		{"long", create, "", `{"groupName":"` + strings.Repeat("g", 249) + `"}`, 29, "The specified group: " + strings.Repeat("g", 249) + ", is longer than group max length: 248"},
 		{"system", create, "", `{"groupName":"CID_RMQ_SYS_TRANS","retryQueueNums":5}`, 0, ""},
 		{"attribute", create, "", `{"groupName":"G3","attributes":{"+priority.factor":"50"}}`, 0, ""},
 		{"list", list, "", `{"groupConfigList":[{"groupName":"GL1"},{"groupName":"GL2"}]}`, 0, ""},

@@ -93,6 +93,7 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 			return err
 		}
 	}
+	remark := unsetRemark
 	var changed []*protocol.TopicConfig
 	queues := map[string]int32{} // each topic's readQueueNums before the change
 	for _, cfg := range cfgs {
@@ -110,6 +111,9 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 			return protocol.Errorf(protocol.InvalidParameter, "MIXED message type is not supported.")
 		}
 		cfg.Attributes = attributes
+		if !exists {
+			remark = cmp.Or(replaceBatchQueue(cfg), remark)
+		}
 		if !exists || !sameTopic(old, cfg) {
 			changed = append(changed, cfg)
 		}
@@ -134,7 +138,6 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 	if len(changed) > 0 {
 		b.registrar.Announce(ctx)
 	}
-	remark := unsetRemark
 	for _, topic := range changed {
 		if topic.ReadQueueNums >= queues[topic.TopicName] {
 			continue // no queues were removed, so skip the costly scan of all groups' offsets
@@ -231,7 +234,13 @@ func (b *Broker) deleteTopic(ctx context.Context, c *remoting.Call, req *protoco
 		return nil, err
 	}
 	b.registrar.Announce(ctx)
-	return nil, errors.Join(b.modes.DeleteTopic(req.Topic), b.saveDeletions())
+	if err := errors.Join(b.modes.DeleteTopic(req.Topic), b.saveDeletions()); err != nil {
+		return nil, err
+	}
+	if rpc.FromTool(c.Request()) {
+		c.SetStatus(protocol.Success, "any delayed and scheduled messages of "+req.Topic+" are deleted too, even if the topic is created again")
+	}
+	return nil, nil
 }
 
 // popRetryTopics returns the existing POP retry topics of a topic and group that must be deleted along with either of
@@ -269,6 +278,7 @@ func (b *Broker) allTopicConfig(_ context.Context, c *remoting.Call, req *protoc
 		return nil, err
 	}
 	topics, version := b.topics.All()
+	topics = permittedEntries(b, c, topics, remoting.OnTopic)
 	total := int32(len(topics))
 	part, err := page(topics, req.TopicSeq, req.MaxTopicNum, req.DataVersion, version)
 	if err != nil {

@@ -219,10 +219,19 @@ func TestMessagesInUnreadableQueuesCountAsLag(t *testing.T) {
 	require.EqualValues(t, 1, all.TotalDiff)
 	var status protocol.TopicStats
 	require.NoError(t, fastjson.Unmarshal(w.call(protocol.GetTopicStatsInfo, "topic=T", "").Body, &status))
+	require.Len(t, status.OffsetTable, 2, "an application pulls from each listed queue")
+	require.NoError(t, fastjson.Unmarshal(w.call(protocol.GetTopicStatsInfo, "topic=T rocketdTool=true", "").Body, &status))
 	require.Len(t, status.OffsetTable, 4)
 
 	w.makeTopic(3)
 	commit(2, 2)
 	w.makeTopic(2)
 	require.Equal(t, map[int32]int64{0: 0, 1: 0}, diffs())
+}
+
+func TestDeletionTellsToolsAboutWaitingMessages(t *testing.T) {
+	b := newBareBroker(t, nil)
+	b.mustSend("T", "properties="+props("DELAY=3"), "m")
+	require.Contains(t, b.mustCall(protocol.DeleteTopicInBroker, "topic=T rocketdTool=true", "").Remark, "scheduled messages of T are deleted too")
+	require.Empty(t, b.mustCall(protocol.DeleteTopicInBroker, "topic=T", "").Remark)
 }

@@ -19,6 +19,8 @@ import (
 type ConsumerSettings struct {
 	// Create a consumer group automatically when its first consumer connects.
 	AutoCreateSubscriptionGroup bool `conf:"autoCreateSubscriptionGroup,hot"`
+	// Create a group whose name begins with `CID_RMQ_SYS_` automatically, even if `autoCreateSubscriptionGroup=false`.
+	EnableCreateSysGroup bool `conf:"enableCreateSysGroup,hot"`
 	// Milliseconds without a heartbeat after which the Broker closes a client's connection.
 	ChannelExpiredTimeout int64 `conf:"channelExpiredTimeout,static"`
 	// Notify the members of a consumer group immediately when a member joins or leaves, so that they rebalance.
@@ -43,6 +45,7 @@ type ConsumerSettings struct {
 func defaultConsumerSettings() ConsumerSettings {
 	return ConsumerSettings{
 		AutoCreateSubscriptionGroup:    true,
+		EnableCreateSysGroup:           true,
 		ChannelExpiredTimeout:          120_000,
 		NotifyConsumerIDsChangedEnable: true,
 		SubscriptionHoldGraceMillis:    60_000, // clients refresh their routes and send heartbeats every 30 s
@@ -61,7 +64,8 @@ func (b *Broker) newClients() *clients.Manager {
 			cfg := b.cfg.Load()
 			return clients.Settings{
 				HeartbeatTimeoutMs: cfg.ChannelExpiredTimeout, AutoCreateGroups: cfg.AutoCreateSubscriptionGroup,
-				Notify: cfg.NotifyConsumerIDsChangedEnable, RejectPullConsumers: cfg.RejectPullConsumerEnable,
+				AutoCreateSystemGroups: cfg.EnableCreateSysGroup,
+				Notify:                 cfg.NotifyConsumerIDsChangedEnable, RejectPullConsumers: cfg.RejectPullConsumerEnable,
 			}
 		},
 		OnSubscribe:     func(peerID uint64, consumers []protocol.ConsumerData) { b.positions.Subscribe(peerID, consumers) },

@@ -59,7 +59,7 @@ func TestARepeatedHeartbeatCounts(t *testing.T) {
 func TestNamesThatAreNotAllowedCreateNothing(t *testing.T) {
 	b := newBareBroker(t, nil)
 	topics, before := b.topics.All()
-	for _, name := range []string{"../x", "a/b", `a\\b`, ".", "..", strings.Repeat("g", 121), "a b", "ü"} {
+	for _, name := range []string{"../x", "a/b", `a\\b`, ".", "..", strings.Repeat("g", 249), "a b", "ü"} {
 		b.mustCall(protocol.HeartBeat, "", heartbeatBody("cid1", name, 0, false, "T1"))
 		_, ok := b.clients.FindGroup(name)
 		require.False(t, ok, name)
@@ -69,9 +69,8 @@ func TestNamesThatAreNotAllowedCreateNothing(t *testing.T) {
 	all, after := b.topics.All()
 	require.Equal(t, []any{topics, before}, []any{all, after})
 	require.Equal(t, protocol.InvalidParameter, b.call(protocol.HeartBeat, "", heartbeatBody("c", strings.Repeat("g", 256), 0, false)).Code)
-	for _, body := range []string{heartbeatBody("", "G", 0, false, "T1"), heartbeatBody("c", "", 0, false, "T1"), heartbeatBody("c", "G", 0, false, "")} {
-		require.Equal(t, protocol.SystemError, b.call(protocol.HeartBeat, "", body).Code)
-	}
+	require.Equal(t, protocol.InvalidParameter, b.call(protocol.HeartBeat, "", heartbeatBody(strings.Repeat("c", 4097), "G", 0, false)).Code)
+	require.Equal(t, protocol.SystemError, b.call(protocol.HeartBeat, "", heartbeatBody("", "G", 0, false, "T1")).Code)
 }
 
 func TestAutoCreationOfGroupsCanBeOff(t *testing.T) {

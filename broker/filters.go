@@ -13,6 +13,7 @@ import (
 
 	"rocketd/broker/filter"
 	"rocketd/broker/meta"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -129,12 +130,16 @@ func (b *Broker) pullFilter(cfg *Config, h *protocol.PullHeader, sub *protocol.S
 	if retry {
 		return messageFilter{record: b.retryFilter(h.Topic)}, nil
 	}
+	if matcher == nil {
+		return messageFilter{}, nil
+	}
 	record, wakes := b.recordFilter(h.ConsumerGroup, h.Topic, matcher)
 	return messageFilter{ext: ext, record: record, wakes: wakes}, nil
 }
 
 // expression returns the compiled SQL92 expression of a pull, from its header or from the group's heartbeats. For an
-// expression from heartbeats it also returns a filter on the Bloom filter bitmap.
+// expression from heartbeats it also returns a filter on the Bloom filter bitmap. As in Java, an invalid expression in
+// the header matches every message; the matcher is then nil.
 func (b *Broker) expression(cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool) (meta.Matcher, func(*store.ExtUnit) bool, error) {
 	if holds || h.SysFlag&protocol.PullFlagSubscription != 0 {
 		switch {
@@ -146,6 +151,11 @@ func (b *Broker) expression(cfg *Config, h *protocol.PullHeader, sub *protocol.S
 			return nil, nil, b.rejectPull(h, expressionsDisabled(sub), enableExpressionsHint)
 		}
 		matcher, err := compileFilter(sub.ExpressionType, sub.SubString)
+		if err != nil && !holds {
+			b.diagnosis.Anomaly(diagnostics.Discard{Topic: h.Topic, Group: h.ConsumerGroup, Cause: diagnostics.IgnoredFilter, Remark: err.Error(), Count: 1},
+				diagnostics.Place{})
+			return nil, nil, nil
+		}
 		if err != nil {
 			return nil, nil, protocol.Errorf(protocol.SubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/filter"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -75,12 +76,13 @@ func TestPullByExpressionInTheHeader(t *testing.T) {
 	resp = b.call(protocol.PullMessage, pullFields("T", 0, "subscription=a>9 expressionType=SQL92"), "")
 	require.Equal(t, protocol.PullRetryImmediately, resp.Code)
 	requireNext(t, resp, "3")
-	b.requireResponses([]requestCase{
-		{"bad expression", protocol.PullMessage, pullFields("T", 0, "subscription=a!4 expressionType=SQL92"), "", 23,
-			"parse the consumer's subscription failed: at position 1: unexpected character '!'"},
-		{"other type", protocol.PullMessage, pullFields("T", 0, "subscription=a expressionType=FOO"), "", 23,
-			`parse the consumer's subscription failed: expression type "FOO" is none of TAG, SQL92`},
-	})
+	for fields, reason := range map[string]string{
+		"subscription=a!4 expressionType=SQL92": "at position 1: unexpected character '!'",
+		"subscription=a expressionType=FOO":     `expression type "FOO" is none of TAG, SQL92`,
+	} {
+		require.Equal(t, []string{"a1", "a5", "a7"}, bodiesOf(t, b.mustCall(protocol.PullMessage, pullFields("T", 0, fields), "").Body))
+		require.Equal(t, reason, anomaly(b.Broker, diagnostics.IgnoredFilter).Remark)
+	}
 }
 
 func TestPullByExpressionOfTheHeartbeat(t *testing.T) {

@@ -77,6 +77,7 @@ func (b *Broker) pull(_ context.Context, c *remoting.Call, h *protocol.PullHeade
 	if c.Inline() && !b.isCaughtUp(h) {
 		return nil, remoting.OffReader
 	}
+	b.recordNamespace(c, h.Topic, h.Namespace)
 	return b.pullOnce(c, h, first)
 }
 

@@ -28,9 +28,6 @@ func (b *Broker) sendReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	if err := b.checkSend(cfg, h); err != nil {
 		return nil, err
 	}
-	if len(c.Request().Body) == 0 {
-		return nil, b.illegalMessage()
-	}
 	topic, err := b.topicForSend(cfg, h)
 	if err != nil {
 		return nil, err

@@ -4,8 +4,7 @@
 // topics when CONSUMER_SEND_MSG_BACK failed. Java: SendMessageProcessor, AbstractSendMessageProcessor, HookUtils.
 // Outcomes: Success; FlushDiskTimeout with the full header; SystemError, SystemBusy, MessageIllegal,
 // ServiceNotAvailable, NoPermission, TopicNotExist, SubscriptionGroupNotExist, InvalidParameter.
-// Deviations: an empty or truncated body is MessageIllegal, where Java fails with a NullPointerException or a
-// BufferUnderflowException.
+// Deviations: LEDGER.md, send-malformed, earlier-input.
 
 package broker
 
@@ -203,8 +202,10 @@ func (b *Broker) sendTo(ctx context.Context, c *remoting.Call, cfg *Config, h *p
 		return nil, err
 	}
 	if topic.Attributes[attribute.QueueType] == attribute.BatchQueue {
-		return nil, protocol.Errorf(protocol.MessageIllegal, "topic[%s] uses batch consume queues (queue.type=%s), which are not supported", h.Topic, attribute.BatchQueue)
+		return nil, protocol.Errorf(protocol.MessageIllegal,
+			"topic[%s] uses batch consume queues (queue.type=%s), which are not supported: delete it and create it again", h.Topic, attribute.BatchQueue)
 	}
+	b.recordNamespace(c, h.Topic, h.Namespace)
 	if h.Batch {
 		return b.sendBatch(ctx, c, cfg, h, topic, queueID)
 	}
@@ -240,7 +241,7 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 	if topic.Attributes[attribute.CleanupPolicy] == attribute.Compaction && strings.TrimSpace(p.keys) == "" {
 		return nil, protocol.Errorf(protocol.MessageIllegal, "Required message key is missing")
 	}
-	if len(m.Body) == 0 || m.SysFlag&message.FlagInnerBatch != 0 || p.innerNum {
+	if m.SysFlag&message.FlagInnerBatch != 0 || p.innerNum {
 		return nil, b.illegalMessage()
 	}
 	var uniqKey string
@@ -250,6 +251,7 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 			return nil, err
 		}
 	}
+	b.applyStartDeliverTime(cfg, &m, &p)
 	p.applyType(&m, topic)
 	queueID = m.QueueID
 	if err := b.redirect(&m, &p); err != nil {

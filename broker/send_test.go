@@ -90,9 +90,8 @@ func TestSendRejections(t *testing.T) {
 		{"timer", send, sendFields("T", "properties="+props("TIMER_DELAY_SEC=259201")), "x", protocol.MessageIllegal, timerIllegal},
 		{"timer fired", send, sendFields("T", "properties="+props("TIMER_DELAY_SEC=5 TIMER_OUT_MS=1")), "x", 0, ""},
 		{"batch to retry", send, sendFields("%RETRY%G", "batch=true"), "x", 13, "batch request does not support retry group %RETRY%G"},
-		{"group name", send, sendFields("%RETRY%"+strings.Repeat("g", 121), ""), "x", 26, "subscription group not exist, " + strings.Repeat("g", 121) + " " + faq},
+		{"group name", send, sendFields("%RETRY%", ""), "x", 26, "subscription group not exist,  " + faq},
 		// Java fails with an exception and SystemError.
-		{"no body", send, sendFields("T", ""), "", 13, tooLarge},
 		{"no batch", send, sendFields("T", "batch=true"), "xyz", 13, tooLarge},
 		{"empty batch", send, sendFields("T", "batch=true"), "", 13, tooLarge},
 	})

@@ -132,7 +132,7 @@ func TestSendBackRejections(t *testing.T) {
 		{"group name", back, "group=a/b offset=0 delayLevel=0", "", 26, "subscription group not exist, a/b " + faq},
 		{"no group", back, "group= offset=0 delayLevel=0", "", 26, "subscription group not exist,  " + faq},
 		{"path", back, "group=../../x offset=0 delayLevel=0", "", 26, "subscription group not exist, ../../x " + faq},
-		{"long", back, "group=" + strings.Repeat("g", 121) + " offset=0 delayLevel=0", "", 26, "subscription group not exist, " + strings.Repeat("g", 121) + " " + faq},
+		{"long", back, "group=" + strings.Repeat("g", 249) + " offset=0 delayLevel=0", "", 26, "subscription group not exist, " + strings.Repeat("g", 249) + " " + faq},
 		{"nothing there", back, "group=G offset=5000 delayLevel=0", "", 1, "look message by offset failed, 5000"},
 		{"inside a record", back, "group=G offset=5 delayLevel=0", "", 1, "look message by offset failed, 5"},
 		{"negative", back, "group=G offset=-9223372036854775808 delayLevel=0", "", 1, "look message by offset failed, -9223372036854775808"},

@@ -56,16 +56,17 @@ type batchList [32]message.Message
 
 var batchLists = sync.Pool{New: func() any { return new(batchList) }}
 
-// splitBatch parses a batch. It stops as soon as the records would exceed maxBytes, so that tiny items cannot produce a
-// huge list.
+// minBatchItemBytes is the size of a batch item with only a UNIQ_KEY.
+const minBatchItemBytes = 64
+
+// splitBatch parses a batch of up to maxBytes. It also limits the number of messages, so that tiny items cannot produce
+// a huge list.
 func (b *Broker) splitBatch(ms []message.Message, body []byte, template message.Message, maxBytes int) ([]message.Message, error) {
 	if len(body) == 0 || len(body) > maxBytes || template.SysFlag&message.FlagInnerBatch != 0 {
 		return nil, b.illegalMessage()
 	}
-	recordBytes := 0
 	err := message.DecodeBatch(body, func(flag int32, body []byte, props string) error {
-		recordBytes += message.MinRecordBytes + len(template.Topic) + len(body) + len(props)
-		if recordBytes > maxBytes {
+		if len(ms) > maxBytes/minBatchItemBytes {
 			return b.illegalMessage()
 		}
 		m := template

@@ -44,12 +44,13 @@ func (b *Broker) recordUnscheduled(m *message.Message, p *sendProps) {
 
 // recordBatchDelay examines only the first message of a batch, so that it costs no time per message.
 func (b *Broker) recordBatchDelay(ms []message.Message) {
-	if len(ms) == 0 || !strings.Contains(ms[0].Properties, "DELAY") && !strings.Contains(ms[0].Properties, message.PropTimerDeliverMs) {
+	has := func(name string) bool { return len(ms) > 0 && strings.Contains(ms[0].Properties, name) }
+	if !has("DELAY") && !has(message.PropTimerDeliverMs) && !has(propStartDeliverTime) {
 		return
 	}
 	p := readProps(ms[0].Properties)
 	level, _ := p.delayLevel()
-	if timeMs, err := p.timer.timeMs(b.nowMs()); level > 0 || err == nil && timeMs > b.nowMs() {
+	if timeMs, err := p.timer.timeMs(b.nowMs()); level > 0 || p.startDeliverMs > b.nowMs() || (err == nil && timeMs > b.nowMs()) {
 		b.recordDelay(&ms[0], diagnostics.DelayInBatch, len(ms))
 	}
 }

@@ -31,6 +31,8 @@ type sendProps struct {
 	timer   timerProps
 	fired   bool // TIMER_OUT_MS: already delivered by the timer
 
+	startDeliverMs int64 // __STARTDELIVERTIME; 0 if it is not a number
+
 	priority    string
 	liteTopic   string
 	specialType bool // the message is transactional, delayed or FIFO, so its priority is ignored
@@ -85,6 +87,8 @@ func (p *sendProps) set(name, value string) (stays bool) {
 		p.timer.delayMs, p.specialType = value, true
 	case message.PropTimerDeliverMs:
 		p.timer.deliverMs, p.specialType = value, true
+	case propStartDeliverTime:
+		p.startDeliverMs, _ = strconv.ParseInt(value, 10, 64)
 	case message.PropTimerDelUniqKey:
 		p.timer.isRecall = true
 	case message.PropShardingKey:

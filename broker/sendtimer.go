@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rocketd/broker/delay"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -43,6 +44,9 @@ type TimerSettings struct {
 	RecallMessageEnable bool `conf:"recallMessageEnable,hot"`
 	// Scheduled messages may be recalled even if `brokerPermission` forbids sends.
 	AllowRecallWhenBrokerNotWriteable bool `conf:"allowRecallWhenBrokerNotWriteable,hot"`
+	// Schedules messages by the property `__STARTDELIVERTIME`, which `setStartDeliverTime` of Alibaba's ons-client sets.
+	// Otherwise they are delivered at once, as in Apache RocketMQ, and `mqadmin doctor` reports them.
+	EnableStartDeliverTime bool `conf:"enableStartDeliverTime,hot"`
 }
 
 func defaultTimerSettings() TimerSettings {
@@ -84,10 +88,30 @@ func (p *timerProps) timeMs(nowMs int64) (int64, error) {
 		n, err := strconv.ParseInt(p.delaySec, 10, 32)
 		return nowMs + n*1000, err
 	case p.delayMs != "":
-		n, err := strconv.ParseInt(p.delayMs, 10, 32)
+		n, err := strconv.ParseInt(p.delayMs, 10, 63) // the sum cannot overflow
 		return nowMs + n, err
 	}
 	return strconv.ParseInt(p.deliverMs, 10, 64)
+}
+
+// propStartDeliverTime is ons-client's property for the delivery time, in Unix milliseconds.
+const propStartDeliverTime = "__STARTDELIVERTIME"
+
+// applyStartDeliverTime turns ons-client's delivery time into TIMER_DELIVER_MS, or records that it is ignored. RocketMQ's
+// own properties take precedence, and retries and dead letters are not scheduled again.
+func (b *Broker) applyStartDeliverTime(cfg *Config, m *message.Message, p *sendProps) {
+	if p.startDeliverMs <= 0 || p.timer.isSet() || message.IsRetryTopic(m.Topic) || message.IsDLQTopic(m.Topic) {
+		return
+	}
+	switch level, _ := p.delayLevel(); { // redirect reports a malformed level
+	case level > 0:
+	case cfg.EnableStartDeliverTime:
+		text := decimal(p.startDeliverMs)
+		p.set(message.PropTimerDeliverMs, text)
+		m.SetProperty(message.PropTimerDeliverMs, text)
+	case p.startDeliverMs > b.nowMs():
+		b.recordDelay(m, diagnostics.DelayStartDeliverTime, 1)
+	}
 }
 
 // timerDue returns the start, in Unix milliseconds, of the timer slot for a message, or 0 if the message is already

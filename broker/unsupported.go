@@ -9,7 +9,9 @@ package broker
 import (
 	"rocketd/compat"
 	"rocketd/internal/attribute"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
 
@@ -47,4 +49,26 @@ func (b *Broker) warnOfAttributes(topic *protocol.TopicConfig) {
 	warn(reserveHours+expirySeconds != 0 && b.keptWithoutTopic(topic.TopicName), "reserve.time and expire.after.seconds have no effect on a system topic")
 	warn(reserveHours+expirySeconds != 0 && topic.Attributes[attribute.MessageType] == attribute.Lite,
 		"reserve.time and expire.after.seconds have no effect on lite consumers, which read light queues")
+}
+
+// recordNamespace records, for mqadmin doctor, that a client of a topic has a namespaceV2. As in Apache RocketMQ, it
+// separates neither topics nor groups.
+func (b *Broker) recordNamespace(c *remoting.Call, topic, namespace string) {
+	if namespace == "" || message.IsRetryTopic(topic) {
+		return
+	}
+	if _, exists := b.topics.Get(topic); exists {
+		b.diagnosis.Anomaly(diagnostics.Discard{Topic: topic, Cause: diagnostics.IgnoredNamespace, Client: c.Origin(), Remark: namespace, Count: 1},
+			diagnostics.Place{})
+	}
+}
+
+// replaceBatchQueue gives a new topic with queue.type=BatchCQ ordinary consume queues, and returns a remark if it did. Clients
+// cannot tell them apart. The attribute changes too, because Apache RocketMQ does not open a store in which it contradicts the files.
+func replaceBatchQueue(topic *protocol.TopicConfig) (remark string) {
+	if topic.Attributes[attribute.QueueType] != attribute.BatchQueue {
+		return ""
+	}
+	topic.Attributes[attribute.QueueType] = attribute.SimpleQueue
+	return "queue.type=BatchCQ is not supported: the topic " + topic.TopicName + " has queue.type=SimpleCQ, which also accepts batches"
 }

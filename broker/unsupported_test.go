@@ -11,8 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 )
 
 func TestUnsupportedRequestsSayWhatToDo(t *testing.T) {
@@ -61,4 +63,34 @@ func TestTopicAttributesWithoutEffectAreLogged(t *testing.T) {
 		require.Contains(t, log.String(), warning)
 		require.Equal(t, warning == "", log.String() == "", log.String())
 	}
+}
+
+// anomaly returns the first anomaly with this cause, or an empty one.
+func anomaly(b *Broker, cause string) diagnostics.Discard {
+	for _, a := range b.diagnosis.Report().Anomalies {
+		if a.Cause == cause {
+			return a.Discard
+		}
+	}
+	return diagnostics.Discard{}
+}
+
+func TestIgnoredNamespaceIsReported(t *testing.T) {
+	b := newBareBroker(t, nil)
+	b.mustSend("T", "", "m")
+	require.Zero(t, anomaly(b.Broker, diagnostics.IgnoredNamespace))
+	b.mustSend("T", "nsd=true ns=production", "m")
+	require.Equal(t, "production", anomaly(b.Broker, diagnostics.IgnoredNamespace).Remark)
+	b.mustCall(protocol.PullMessage, pullFields("T", 0, "nsd=true ns=test"), "")
+	require.Equal(t, "test", anomaly(b.Broker, diagnostics.IgnoredNamespace).Remark)
+}
+
+func TestNewBatchCQTopicGetsOrdinaryQueues(t *testing.T) {
+	b := newBareBroker(t, nil)
+	require.Contains(t, b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", "attributes=+queue.type=BatchCQ"), "").Remark, "SimpleCQ")
+	topic, _ := b.topics.Get("T")
+	require.Equal(t, "SimpleCQ", topic.Attributes["queue.type"])
+	item := string(message.AppendBatchItem(nil, 0, []byte("m"), ""))
+	b.mustSend("T", "batch=true", item+item)
+	require.Equal(t, []string{"m", "m"}, bodiesOf(t, b.mustCall(protocol.PullMessage, pullFields("T", 0, ""), "").Body))
 }

@@ -66,7 +66,7 @@ func TestAFormErrorReturnsToTheFormWithTheInput(t *testing.T) {
 		{"topic-settings", topic + "name=a/b&type=FIFO", "name", "Invalid name", `value="FIFO" selected`},
 		{"topic-settings", topic + "name=orders&writeQueues=3", "name", "already exists", `value="3"`},
 		{"topic-settings", topic + "name=x&type=MIXED", "type", "enableMixedMessageType=true", `value="a" checked`},
-		{"topic-settings", topic + "name=x&attributes=queue.type%3DBatchCQ", "attributes", "rejects all sends", `value="x"`},
+		{"topic-settings", topic + "name=x&attributes=queue.type%3DBatchCQ", "attributes", "Ordinary topics accept batches", `value="x"`},
 		{"topic-settings?name=orders", topic + "attributes=typo%3D<b>", "attributes", "typo: unsupported key", "\ntypo=&lt;b&gt;</textarea>"},
 		{"group-settings?name=billing", "change=group&broker=a&attributes=lite.bind.topic%3Da,-b", "attributes", "comma", "a,-b</textarea>"},
 		{"group-settings", "change=group&broker=a&name=g&retries=-1", "retries", "must be a number", `value="g"`},

@@ -129,7 +129,7 @@ func (rq *request) supportsTopic(p *plan, b *doctor.Broker, changes map[string]s
 	case changes["+"+attribute.DedupWindow] != "" && !isRocketd(config):
 		return invalid("attributes", say.T("{1} runs Apache RocketMQ, which does not have the attribute {2}.", b.Name, attribute.DedupWindow))
 	case changes["+"+attribute.QueueType] == attribute.BatchQueue && isRocketd(config):
-		return invalid("attributes", say.T("{1} runs rocketd, which rejects all sends to a topic with queue.type=BatchCQ.", b.Name))
+		return invalid("attributes", say.T("{1} runs rocketd, which has no queue.type=BatchCQ. Ordinary topics accept batches.", b.Name))
 	case kind == attribute.Lite && (config["enableLmq"] != "true" || config["enableMultiDispatch"] != "true"):
 		p.notice(doctor.Watch, say.T("{1} cannot serve lite topics until it is restarted with enableLmq=true and enableMultiDispatch=true.", b.Name))
 	}

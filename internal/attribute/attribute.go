@@ -38,10 +38,11 @@ const (
 
 	SubscriptionHold = "subscription.hold"
 
-	Mixed      = "MIXED"
-	Lite       = "LITE"
-	BatchQueue = "BatchCQ"
-	Compaction = "COMPACTION"
+	Mixed       = "MIXED"
+	Lite        = "LITE"
+	SimpleQueue = "SimpleCQ"
+	BatchQueue  = "BatchCQ"
+	Compaction  = "COMPACTION"
 )
 
 // Schema lists the valid attributes of a topic or a group.
@@ -52,7 +53,7 @@ func (s Schema) Fixed(key string) string { return s[key].fixed }
 
 // Topic has the topic attributes of Apache RocketMQ, and DedupWindow.
 var Topic = Schema{
-	QueueType:               {fixed: "SimpleCQ", values: []string{"SimpleCQ", BatchQueue}},
+	QueueType:               {fixed: SimpleQueue, values: []string{SimpleQueue, BatchQueue}},
 	CleanupPolicy:           {fixed: "DELETE", values: []string{"DELETE", Compaction}},
 	MessageType:             {values: []string{"UNSPECIFIED", Mixed, "TRANSACTION", "PRIORITY", "FIFO", "DELAY", Lite, "NORMAL"}},
 	ReserveTime:             {number: true, min: -1, max: math.MaxInt64},

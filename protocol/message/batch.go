@@ -38,23 +38,19 @@ func DecodeBatch(body []byte, fn func(flag int32, body []byte, props string) err
 	return nil
 }
 
+// batchItem parses the first item of b. Like Java, it ignores the size field.
 func batchItem(b []byte) (flag int32, body, props []byte, size int, err error) {
 	if len(b) < batchHeadBytes {
 		return 0, nil, nil, 0, ErrBatch
 	}
-	be := binary.BigEndian
-	size = int(int32(be.Uint32(b)))
-	if size < batchHeadBytes || size > len(b) {
-		return 0, nil, nil, 0, ErrBatch
-	}
-	flag = int32(be.Uint32(b[12:]))
-	r := reader{b: b[:size], at: 16}
+	flag = int32(binary.BigEndian.Uint32(b[12:]))
+	r := reader{b: b, at: 16}
 	body = r.take(int(int32(r.uint(4))))
 	props = r.take(int(r.uint(2)))
-	if r.bad || r.at != size || len(props) > MaxPropertiesBytes {
+	if r.bad || len(props) > MaxPropertiesBytes {
 		return 0, nil, nil, 0, ErrBatch
 	}
-	return flag, body, props, size, nil
+	return flag, body, props, r.at, nil
 }
 
 // AppendBatchItem appends one message to a batch body, as clients do.

@@ -47,7 +47,7 @@ const (
 	ONSAPIPullGroup         = "CID_ONSAPI_PULL"
 	MaxTopicBytes           = 127
 	MaxRetryTopicBytes      = 255
-	MaxGroupBytes           = 120
+	MaxGroupBytes           = 120 // the longest group name that Apache RocketMQ 5.5 accepts
 	reservedNameDescription = "^[%|a-zA-Z0-9_-]+$"
 )
 
@@ -138,7 +138,8 @@ func ValidTopic(name string) error {
 	return nil
 }
 
-// ValidGroup is ValidTopic for consumer and producer groups.
+// ValidGroup is ValidTopic for consumer and producer groups. As in Apache RocketMQ 4.9 and 5.3, a name may be longer than
+// MaxGroupBytes, but it must fit into the name of its retry topic.
 func ValidGroup(name string) error {
 	if strings.TrimSpace(name) == "" {
 		return fmt.Errorf("The specified group is blank.")
@@ -146,8 +147,8 @@ func ValidGroup(name string) error {
 	if !nameBytes(name) {
 		return fmt.Errorf("The specified group: %s, contains illegal characters, allowing only %s", clipName(name), reservedNameDescription)
 	}
-	if len(name) > MaxGroupBytes {
-		return fmt.Errorf("The specified group: %s, is longer than group max length: %d", clipName(name), MaxGroupBytes)
+	if limit := MaxRetryTopicBytes - len(RetryPrefix); len(name) > limit {
+		return fmt.Errorf("The specified group: %s, is longer than group max length: %d", clipName(name), limit)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func TestNames(t *testing.T) {
 	}
 	require.True(t, SafeName("%RETRY%g+T"))
 	require.NoError(t, ValidGroup(strings.Repeat("a", 120)))
-	require.Error(t, ValidGroup(strings.Repeat("a", 121)))
+	require.Error(t, ValidGroup(strings.Repeat("a", 249)))
 	require.Equal(t, "%RETRY%g", RetryTopic("g"))
 	require.True(t, IsDLQTopic(DLQTopic("g")))
 	require.True(t, IsSystemTopic("rmq_sys_wheel_timer"))

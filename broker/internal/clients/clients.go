@@ -28,7 +28,7 @@ import (
 const (
 	// ScanInterval is how often Run calls Scan.
 	ScanInterval = 10 * time.Second
-	// MaxNameBytes limits the length of the group names, client ids and topic names that clients make the Broker keep.
+	// MaxNameBytes limits the length of the consumer group names and topic names that clients make the Broker keep.
 	MaxNameBytes = 255
 
 	pullSubscriptionTTL = 10 * time.Minute // how long a pull counts as a subscription; Java: subscriptionExpiredTimeout
@@ -38,6 +38,7 @@ const (
 type Settings struct {
 	HeartbeatTimeoutMs                            int64
 	AutoCreateGroups, Notify, RejectPullConsumers bool
+	AutoCreateSystemGroups                        bool
 }
 
 // Deps are the dependencies of a Manager.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"rocketd/broker/filter"
 	"rocketd/broker/session"
@@ -23,6 +24,8 @@ import (
 const (
 	maxHeartbeatGroups        = 10_000
 	maxHeartbeatSubscriptions = 100_000
+	// maxIDBytes limits a client ID, which can list all NameServers, and the name of a producer group.
+	maxIDBytes = 4096
 )
 
 // Heartbeat registers a connection's producers and consumers.
@@ -90,36 +93,45 @@ func (m *Manager) ReadHeartbeat(c *remoting.Call) (*protocol.Heartbeat, error) {
 	if err := checkHeartbeat(heartbeat); err != nil {
 		return nil, err
 	}
+	dropUnnamed(heartbeat)
 	m.heartbeats.Keep(c.Peer(), body, heartbeat)
 	return heartbeat, nil
 }
 
 func checkHeartbeat(heartbeat *protocol.Heartbeat) error {
-	names := []string{heartbeat.ClientID}
-	subscriptions := 0
+	subscriptions, longestGroup, longestID := 0, 0, len(heartbeat.ClientID)
 	for _, data := range heartbeat.ConsumerDataSet {
 		subscriptions += len(data.SubscriptionDataSet)
-		names = append(names, data.GroupName)
-		for i := range data.SubscriptionDataSet {
-			names = append(names, data.SubscriptionDataSet[i].Topic)
-		}
+		longestGroup = max(longestGroup, len(data.GroupName))
 	}
 	for _, data := range heartbeat.ProducerDataSet {
-		names = append(names, data.GroupName)
+		longestID = max(longestID, len(data.GroupName))
 	}
-	groups := len(heartbeat.ConsumerDataSet) + len(heartbeat.ProducerDataSet)
-	if groups > maxHeartbeatGroups || subscriptions > maxHeartbeatSubscriptions {
+	const tooLong = "the heartbeat has a name of %d bytes, at most %d are allowed"
+	switch groups := len(heartbeat.ConsumerDataSet) + len(heartbeat.ProducerDataSet); {
+	case groups > maxHeartbeatGroups || subscriptions > maxHeartbeatSubscriptions:
 		return protocol.Errorf(protocol.InvalidParameter, "a heartbeat with %d groups and %d subscriptions is too large", groups, subscriptions)
-	}
-	for _, name := range names {
-		if name == "" {
-			return protocol.Errorf(protocol.SystemError, "the heartbeat has no clientID, or a groupName or a topic in it is missing")
-		}
-		if len(name) > MaxNameBytes {
-			return protocol.Errorf(protocol.InvalidParameter, "the heartbeat has a name of %d bytes, at most %d are allowed", len(name), MaxNameBytes)
-		}
+	case heartbeat.ClientID == "":
+		return protocol.Errorf(protocol.SystemError, "the heartbeat has no clientID")
+	case longestID > maxIDBytes:
+		return protocol.Errorf(protocol.InvalidParameter, tooLong, longestID, maxIDBytes)
+	case longestGroup > MaxNameBytes:
+		return protocol.Errorf(protocol.InvalidParameter, tooLong, longestGroup, MaxNameBytes)
 	}
 	return nil
+}
+
+// dropUnnamed removes the groups without a name, and the subscriptions to topics that cannot exist. A rejection would
+// stop all other consumers of the client, which share its heartbeat.
+func dropUnnamed(heartbeat *protocol.Heartbeat) {
+	heartbeat.ProducerDataSet = slices.DeleteFunc(heartbeat.ProducerDataSet, func(data protocol.ProducerData) bool { return data.GroupName == "" })
+	heartbeat.ConsumerDataSet = slices.DeleteFunc(heartbeat.ConsumerDataSet, func(data protocol.ConsumerData) bool { return data.GroupName == "" })
+	for i := range heartbeat.ConsumerDataSet {
+		data := &heartbeat.ConsumerDataSet[i]
+		data.SubscriptionDataSet = slices.DeleteFunc(data.SubscriptionDataSet, func(sub protocol.SubscriptionData) bool {
+			return sub.Topic == "" || len(sub.Topic) > MaxNameBytes
+		})
+	}
 }
 
 func (m *Manager) clientOf(c *remoting.Call, clientID string) session.Client {
@@ -254,7 +266,9 @@ func (m *Manager) createForConsumers(consumers []protocol.ConsumerData) error {
 }
 
 func (m *Manager) mayCreateGroup(name string) bool {
-	return m.Settings().AutoCreateGroups && message.ValidGroup(name) == nil
+	s := m.Settings()
+	enabled := s.AutoCreateGroups || (s.AutoCreateSystemGroups && strings.HasPrefix(name, message.SystemGroupPrefix))
+	return enabled && message.ValidGroup(name) == nil
 }
 
 // FindGroup returns a consumer group, and auto-creates it if that is enabled and the name is valid.

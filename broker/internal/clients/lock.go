@@ -42,7 +42,7 @@ func (m *Manager) recordDenial(c *remoting.Call, body *protocol.LockBatch, held 
 		i++
 	}
 	w, now := lockWaiter{body.ConsumerGroup, body.ClientID, body.MQSet[i]}, m.Clock.Now()
-	if max(len(w.group), len(w.clientID), len(w.queue.Topic), len(w.queue.BrokerName)) > MaxNameBytes {
+	if max(len(w.group), len(w.queue.Topic), len(w.queue.BrokerName)) > MaxNameBytes || len(w.clientID) > maxIDBytes {
 		return
 	}
 	since, waiting := m.deniedSince.Get(w)

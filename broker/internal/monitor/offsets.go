@@ -16,6 +16,7 @@ import (
 
 	"rocketd/broker/pop"
 	"rocketd/compat"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -225,7 +226,11 @@ func (m *Monitor) TopicStats(_ context.Context, c *remoting.Call, req *protocol.
 	}
 	body := protocol.TopicStats{OffsetTable: map[protocol.MessageQueue]protocol.TopicOffset{}, TopicPutTPS: m.Stats.PutRate(req.Topic)}
 	queues := clampQueues(max(cfg.ReadQueueNums, cfg.WriteQueueNums))
-	for _, id := range append(idsBelow(queues), m.QueuesFrom(req.Topic, queues)...) {
+	ids := idsBelow(queues)
+	if rpc.FromTool(c.Request()) { // an application would pull from the removed queues, which fails
+		ids = append(ids, m.QueuesFrom(req.Topic, queues)...)
+	}
+	for _, id := range ids {
 		first, end, _ := m.store.QueueRange(req.Topic, id)
 		body.OffsetTable[m.messageQueue(req.Topic, id)] = protocol.TopicOffset{
 			MinOffset: max(first, 0), MaxOffset: max(end, 0),

@@ -42,6 +42,9 @@ func (s *Service) checkPop(c *remoting.Call, h *protocol.PopHeader) (*protocol.T
 	case cfg.LightQueues && strings.HasPrefix(h.Topic, message.LMQPrefix) && (h.Order == nil || !*h.Order) && !message.SafeName(message.PopRetryTopic(h.Topic, h.ConsumerGroup)):
 		return nil, protocol.Errorf(protocol.InvalidParameter, "the light queue %s can only be popped in order, because %.300q is not a valid name for its retry topic",
 			h.Topic, message.PopRetryTopic(h.Topic, h.ConsumerGroup))
+	case len(h.ConsumerGroup) > message.MaxGroupBytes && (h.Order == nil || !*h.Order) && !message.SafeName(message.PopRetryTopic(h.Topic, h.ConsumerGroup)):
+		return nil, protocol.Errorf(protocol.InvalidParameter, "the retry topic %s would be longer than %d bytes: use a shorter group name",
+			message.PopRetryTopic(h.Topic, h.ConsumerGroup), message.MaxRetryTopicBytes)
 	case !s.Role.ActsAsMaster():
 		return nil, protocol.Errorf(protocol.SystemError, "the broker[%s] is a slave and cannot store pop checkpoints", cfg.BrokerIP1)
 	case s.bufferFull():

@@ -9,6 +9,8 @@
 package position
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"rocketd/broker/session"
 	"rocketd/protocol"
 )
@@ -16,8 +18,14 @@ import (
 // BroadcastSuffix ends the name under which a broadcast group's offsets are committed. No real group name contains '@'.
 const BroadcastSuffix = "@broadcast"
 
-// readerName returns "group@clientID", the name under which one broadcast consumer's offset resets are kept.
-func readerName(group, clientID string) string { return group + "@" + clientID }
+// readerName returns "group@clientID", the name under which one broadcast consumer's offset resets are kept. A long
+// client ID is hashed, because the name is stored for each queue.
+func readerName(group, clientID string) string {
+	if len(clientID) > maxNameBytes {
+		return fmt.Sprintf("%s@%x", group, sha256.Sum256([]byte(clientID)))
+	}
+	return group + "@" + clientID
+}
 
 // IsBroadcasting reports whether a group's connected members are broadcast consumers. If so, any offset committed under
 // the group's own name is stale.

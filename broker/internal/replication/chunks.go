@@ -157,3 +157,10 @@ func (n *node) callChunked(ctx context.Context, addr string, req *protocol.Comma
 		snapshot, _ = resp.Field(chunkSnapshotField)
 	}
 }
+
+// ReplicatesTable reports whether a request for a metadata table has a field that only replicas send.
+func ReplicatesTable(req *protocol.Command) bool {
+	return slices.ContainsFunc(req.Fields, func(f protocol.Field) bool {
+		return f.Key == chunkOffsetField || f.Key == changedSinceField || f.Key == protocol.ExtRemovedTopics
+	})
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package broker
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/internal/diagnostics"
+	"rocketd/protocol"
+)
+
+func TestStartDeliverTimeIsOptIn(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		f := newTimerFixture(t, nil)
+		const dueMs = timerStartMs + 5000
+		later := fmt.Sprint("__STARTDELIVERTIME=", dueMs)
+		f.sent("off", later)
+		require.Equal(t, "T", anomaly(f.b.Broker, diagnostics.DelayStartDeliverTime).Topic)
+
+		f.w.mustServe(protocol.UpdateBrokerConfig, "", "enableStartDeliverTime=true")
+		f.sent("on", fmt.Sprint(later, " WANT=", dueMs))
+		f.sent("timer", later+" "+f.at(2000))
+		f.sent("past", "__STARTDELIVERTIME=1600000000000")
+		f.sent("malformed", "__STARTDELIVERTIME=soon")
+		f.w.mustServe(protocol.SendMessage, sendFields("%RETRY%G", "properties="+props(later)), "retry")
+		require.Len(t, f.b.records("%RETRY%G"), 1)
+		require.EqualValues(t, 1, anomaly(f.b.Broker, diagnostics.DelayStartDeliverTime).Count)
+		f.restart()
+		f.expect("off", "past", "malformed", "timer", "on")
+	})
+}
