@@ -57,6 +57,8 @@ type Config struct {
 
 	// Maximum size of a message body, in bytes. 0: only the Broker's limit applies.
 	MaxMessageSize int `conf:"maxMessageSize,static"`
+	// Reject a gRPC send with an empty body.
+	EnableMessageBodyEmptyCheck bool `conf:"enableMessageBodyEmptyCheck,static"`
 	// Maximum total size of a message's user properties, tag and keys, in bytes.
 	MaxUserPropertySize int `conf:"maxUserPropertySize,static"`
 	// Maximum number of user properties in a message.
@@ -156,6 +158,7 @@ func DefaultConfig() Config {
 		PermitKeepAliveWithoutCalls:  true,
 		KeepAliveMs:                  60_000,
 		MaxMessageSize:               4 << 20,
+		EnableMessageBodyEmptyCheck:  true,
 		MaxUserPropertySize:          16 << 10,
 		UserPropertyMaxNum:           128,
 		MaxMessageGroupSize:          64,

@@ -72,7 +72,7 @@ func (s *Server) checkSend(ctx context.Context, req *v2.SendMessageRequest) ([]P
 		switch limit := s.cfg.MaxMessageSize; {
 		case i > 0 && !proto.Equal(m.GetTopic(), req.Messages[0].GetTopic()):
 			return nil, nil, reject(v2.Code_MESSAGE_CORRUPTED, "topic in message is not same")
-		case len(m.GetBody()) == 0:
+		case len(m.GetBody()) == 0 && s.cfg.EnableMessageBodyEmptyCheck:
 			return nil, nil, reject(v2.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty")
 		case limit > 0 && len(m.GetBody()) > limit:
 			return nil, nil, reject(v2.Code_MESSAGE_BODY_TOO_LARGE, "message body cannot exceed the max %d", limit)

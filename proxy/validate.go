@@ -15,7 +15,7 @@ import (
 
 const (
 	maxTopicLength = 127
-	maxGroupLength = 120
+	maxGroupLength = message.MaxRetryTopicBytes - len(message.RetryPrefix)
 	namePattern    = `^[%|a-zA-Z0-9_-]+$`
 )
 
