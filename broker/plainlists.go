@@ -22,14 +22,14 @@ func (b *Broker) filtersLists(c *remoting.Call) bool {
 	return b.cfg.Load().usesPlainACL() && c.User() != "" && !c.Exempt() && !rpc.FromTool(c.Request()) && !replication.ReplicatesTable(c.Request())
 }
 
-// needsList is remoting.NeedsList for a handler that calls permittedEntries.
-func (b *Broker) needsList(kind protocol.Resource) remoting.HandleOption {
-	return remoting.NeedsBy(func(c *remoting.Call, to []protocol.Need) ([]protocol.Need, error) {
+// listNeeds replaces remoting.NeedsList for a handler that calls permittedEntries.
+func (b *Broker) listNeeds(kind protocol.Resource) needsFunc {
+	return func(c *remoting.Call, to []protocol.Need) ([]protocol.Need, error) {
 		if b.filtersLists(c) {
 			return to, nil
 		}
 		return append(to, protocol.Need{Resource: kind, Name: protocol.EveryName, OneOf: protocol.List}), nil
-	})
+	}
 }
 
 // permittedEntries returns the entries of a table that the sender may see. need is remoting.OnTopic or remoting.OnGroup.

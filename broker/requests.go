@@ -229,7 +229,8 @@ func (b *Broker) adminRequests(m *remoting.Mux, l lanes) {
 	// The handlers are in admin_topic.go, internal/monitor/offsets.go.
 	remoting.Handle(m, protocol.UpdateAndCreateTopic, l.relay, replication.Replicated(b.replication, b.createTopic), remoting.Needs(protocol.Create), remoting.NeedsBy(b.drainNeeds))
 	remoting.Handle(m, protocol.UpdateAndCreateTopicList, l.relay, replication.Replicated(b.replication, b.createTopicList), remoting.NeedsBy(inBody(topicListNeeds)))
-	remoting.Handle(m, protocol.GetAllTopicConfig, l.admin, replication.Chunked(b.replication, b.allTopicConfig), b.needsList(protocol.ResourceTopic))
+	remoting.Handle(m, protocol.GetAllTopicConfig, l.admin, replication.Chunked(b.replication, b.allTopicConfig),
+		remoting.NeedsBy(b.listNeeds(protocol.ResourceTopic)))
 	remoting.Handle(m, protocol.GetTopicStatsInfo, l.admin, b.monitor.TopicStats, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.DeleteTopicInBroker, l.relay, replication.Replicated(b.replication, b.deleteTopic), remoting.Needs(protocol.Delete))
 	remoting.Handle(m, protocol.GetTopicConfig, l.admin, b.topicConfig, remoting.Needs(protocol.Get))
@@ -250,7 +251,7 @@ func (b *Broker) adminRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.UpdateAndCreateSubscriptionGroup, l.relay, replication.Replicated(b.replication, b.createGroup), remoting.NeedsBy(inBody(groupNeeds)))
 	remoting.Handle(m, protocol.UpdateAndCreateSubscriptionGroupList, l.relay, replication.Replicated(b.replication, b.createGroupList), remoting.NeedsBy(inBody(groupListNeeds)))
 	remoting.Handle(m, protocol.GetAllSubscriptionGroupConfig, l.admin, replication.Chunked(b.replication, b.allGroupConfig),
-		b.needsList(protocol.ResourceGroup))
+		remoting.NeedsBy(b.listNeeds(protocol.ResourceGroup)))
 	remoting.Handle(m, protocol.GetSubscriptionGroupConfig, l.admin, b.groupConfig, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.DeleteSubscriptionGroup, l.relay, replication.Replicated(b.replication, b.deleteGroup), remoting.Needs(protocol.Delete))
 	remoting.Handle(m, protocol.UpdateAndGetGroupForbidden, l.relay, replication.Replicated(b.replication, b.groupForbidden), remoting.Needs(protocol.Update))
@@ -264,7 +265,7 @@ func (b *Broker) statusRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.QueryTopicConsumeByWho, l.admin, b.topicConsumers, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.QueryTopicsByConsumer, l.admin, b.consumedTopics, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.QuerySubscriptionByConsumer, l.admin, b.groupSubscription, remoting.Needs(protocol.Get))
-	remoting.Handle(m, protocol.GetSystemTopicListFromBroker, l.admin, b.systemTopics, b.needsList(protocol.ResourceTopic))
+	remoting.Handle(m, protocol.GetSystemTopicListFromBroker, l.admin, b.systemTopics, remoting.NeedsBy(b.listNeeds(protocol.ResourceTopic)))
 	remoting.Handle(m, protocol.GetConsumerConnectionList, l.admin, b.consumerConnection, remoting.Needs(protocol.Get))
 
 	// The handlers are in admin_config.go.
