@@ -228,18 +228,18 @@ var script = []step{
 	{line: "queryCq -t {p}One -q 0 -i 0 -c 1 -b {broker} -g {p}Filtering", before: filtering, mask: `physicOffset=\d+`, needs: []int32{321}, tool: true},
 	{line: "queryCq -t {p}One -q 0 -i 0 -c 1 -b {broker} -g {p}None", mask: `physicOffset=\d+`, needs: []int32{321}, tool: true},
 
-	{line: "deleteTopic -c DefaultCluster -t {p}Two", tool: true},
+	{line: "deleteTopic -c DefaultCluster -t {p}Two", tool: true, warns: "are deleted too"},
 	{line: "deleteTopic -c NoCluster -t {p}Two"}, // tools differ: rocketd admin reports the unknown cluster
 	{line: "topicRoute -t {p}Two", tool: true},
 	{line: "updateStaticTopic -c DefaultCluster -t {p}Static", tool: true, toolDiffers: "admin-static-topics"},
 	// Java's export fails while a static topic exists, so the next step deletes it.
 	{line: "updateStaticTopic -c DefaultCluster -t {p}Static -qn 2", mask: `\d+`, needs: []int32{513}},
-	{line: "deleteTopic -c DefaultCluster -t {p}Static", tool: true},
+	{line: "deleteTopic -c DefaultCluster -t {p}Static", tool: true, warns: "are deleted too"},
 	{line: "deleteSubGroup -b {broker} -g {p}Slow -r true", needs: []int32{207}, tool: true},
 	// otherwise the NameServer sends it to every Broker that registers
 	{line: "updateOrderConf -m delete -t {p}Ordered", tool: true},
-	{line: "deleteTopic -c DefaultCluster -t {p}Ordered", tool: true},
-	{line: "deleteTopic -c DefaultCluster -t {p}One", tool: true},
+	{line: "deleteTopic -c DefaultCluster -t {p}Ordered", tool: true, warns: "are deleted too"},
+	{line: "deleteTopic -c DefaultCluster -t {p}One", tool: true, warns: "are deleted too"},
 }
 
 const onControllers = "needs a controller; TestElections compares it"

@@ -86,6 +86,15 @@ func expectedFor(needs string) verdicts {
 	return verdicts{unauthenticated, unauthenticated, unauthenticated, unauthenticated, denied, passed}
 }
 
+// expected returns the expected verdicts for a request to the Broker. With ACL 1.0, every account gets filtered lists.
+func (c *securedCluster) expected(r request) verdicts {
+	lists := []int32{protocol.GetAllTopicConfig, protocol.GetAllSubscriptionGroupConfig, protocol.GetSystemTopicListFromBroker}
+	if c.plainACL && slices.Contains(lists, r.code) {
+		return expectedFor("")
+	}
+	return expectedFor(r.needs)
+}
+
 // keys returns the credentials that the sender signs with. user is the user who has the required permissions.
 func (s sender) keys(user string) remoting.Credentials {
 	return cmp.Or(map[sender]remoting.Credentials{
@@ -127,10 +136,11 @@ type securedCluster struct {
 	t            *testing.T
 	client       *remoting.Client
 	placeholders *strings.Replacer
+	plainACL     bool
 }
 
 func startSecured(t *testing.T, kind target.Kind, o target.Options) *securedCluster {
-	c := &securedCluster{Cluster: target.New(t, kind, o), t: t, placeholders: strings.NewReplacer(),
+	c := &securedCluster{Cluster: target.New(t, kind, o), t: t, placeholders: strings.NewReplacer(), plainACL: o.PlainACL != "",
 		client: remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)}
 	t.Cleanup(func() { c.client.Close() })
 	if o.PlainACL == "" {
@@ -255,7 +265,7 @@ func (c *securedCluster) tryBroker(served []request, java map[string]verdicts, p
 	for i, r := range rows {
 		for _, addr := range []string{c.Broker.Addr, c.vipAddr()} {
 			got := c.try(addr, r, holderOf(r.needs))
-			requireVerdicts(c.t, names[i]+" at "+addr, got, expectedFor(r.needs))
+			requireVerdicts(c.t, names[i]+" at "+addr, got, c.expected(r))
 			compareWithJava(c.t, java, names[i], got, r.needs == unserved || permissionsDiffer(r, names[i]))
 		}
 	}
@@ -324,7 +334,7 @@ func TestS13WhitelistGrantsNoAdminPermission(t *testing.T) {
 			requireVerdicts(t, name+": "+method, got, expectedForMethod(method))
 		}
 		for _, r := range slices.Concat(toBroker, acl1Requests) {
-			want := expectedFor(r.needs)
+			want := c.expected(r)
 			if forClients.MatchString(r.needs) && !ofAdmins.MatchString(protocol.RequestName(r.code)) {
 				want[wrongSignature], want[othersKey], want[changedField] = passed, passed, passed
 				if name == "global" {

@@ -25,6 +25,7 @@ var adminRows = []*family{
 			text("topicFilterType", "SINGLE_TAG"), int32s("topicSysFlag", "0"), boolean("order", "false"), text("attributes", ""), boolean("force", "false")},
 		rows: attributeRows,
 		allow: []*rule{{rows: `^attribute of an equals sign$`, Allowance: Allowance{SameShape, "panic-text", `^remark$`}},
+			batchCQRule,
 			{rows: `QueueNums (-1|min|max)$|^perm (-1|min|max)$`, Allowance: Allowance{Differs, "queue-count-bounds", ""}, wantCode: protocol.InvalidParameter}},
 	},
 	{

@@ -95,12 +95,14 @@ var stored = probe{to: toBroker, code: protocol.PullMessage, fields: pullFields(
 // anyQueue are sends with a negative queue ID, for which the Broker chooses the queue.
 var anyQueue = []row{{name: "any queue", set: []string{"queueId", "-1", "e", "-1"}, unprobed: true}, {name: "lowest queue", set: []string{"queueId", "-2147483648", "e", "-2147483648"}, unprobed: true}}
 
-var batchCQRule = &rule{rows: `^BatchCQ topic`, Allowance: Allowance{Differs, "batch-cq", ""}, wantCode: protocol.MessageIllegal}
+var batchCQRule = &rule{rows: `^BatchCQ topic`, Allowance: Allowance{Differs, "batch-cq", ""}, wantCode: protocol.Success}
+
+var emptyBodyRule = &rule{rows: `^without body$`, Allowance: Allowance{Differs, "earlier-input", ""}, wantCode: protocol.Success}
 
 // sendRules apply to SEND_MESSAGE and SEND_MESSAGE_V2.
 var sendRules = []*rule{
-	batchCQRule,
-	{rows: `^without body$|^(batch|m) TRUE$`, Allowance: Allowance{Differs, "send-malformed", ""}, wantCode: protocol.MessageIllegal},
+	emptyBodyRule,
+	{rows: `^(batch|m) TRUE$`, Allowance: Allowance{Differs, "send-malformed", ""}, wantCode: protocol.MessageIllegal},
 	{rows: `^(properties|i) `, Allowance: Allowance{SameShape, "uniq-key-form", `transactionId$|UNIQ_KEY$|size$`}},
 	{Allowance: Allowance{SameSet, "send-properties", `properties$`}},
 }
@@ -177,11 +179,9 @@ var propertyOrder = &rule{Allowance: Allowance{SameSet, "send-properties", `prop
 
 var emptyFields = &rule{Allowance: Allowance{SameCode, "pull-empty-fields", `^ext$`}}
 
-var otherType = &rule{rows: `^expressionType (long|huge|odd)$|^broken expression$`, Allowance: Allowance{Differs, "expression-type", ""}, wantCode: protocol.SubscriptionParseFailed}
-
 var pullRows = []*family{
-	{code: protocol.PullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, otherType, emptyFields}},
-	{code: protocol.LitePullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, otherType, emptyFields}},
+	{code: protocol.PullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, emptyFields}},
+	{code: protocol.LitePullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, emptyFields}},
 	{code: protocol.QueryMessage, to: toBroker, prepare: threeMessages, params: []param{text("topic", "{topic}"), text("key", "both"), int32s("maxNum", "32"),
 		int64s("beginTimestamp", "0"), int64s("endTimestamp", "9999999999999"), boolean("_UNIQUE_KEY_QUERY", "false")},
 		rows: queryKinds, varies: `ext\.indexLastUpdate`, allow: []*rule{propertyOrder}},

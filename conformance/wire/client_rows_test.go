@@ -152,16 +152,16 @@ var clientRows = []*family{
 		allow: []*rule{
 			// Not sent to Java, which would keep listing the group under an empty topic name, or the producer under an
 			// empty group name.
-			{rows: `^empty (topic|group)$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.SystemError, rocketdOnly: true},
-			{rows: `^(no|null|empty) (client|group)$|^no topic$|^null group entries$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.SystemError},
+			{rows: `^empty (topic|group)$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.Success, rocketdOnly: true},
+			{rows: `^(no|null|empty) client$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.SystemError},
 			{rows: `^long client$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.InvalidParameter},
-			{rows: `^null subscriptions$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.Success},
+			{rows: `^null (subscriptions|group entries)$|^no topic$`, Allowance: Allowance{Differs, "heartbeat-checks", ""}, wantCode: protocol.Success},
 		},
 	},
 	{
 		code: protocol.UnregisterClient, to: toBroker, prepare: oneConsumer, each: sendHeartbeat, after: []probe{members},
 		params: []param{text("clientID", "{client}"), text("producerGroup", "{group}"), text("consumerGroup", "{group}")},
-		allow:  []*rule{{rows: `^without extFields$`, Allowance: Allowance{Differs, "missing-field", ""}, wantCode: protocol.SystemError}},
+		allow:  []*rule{{rows: `^clientID (missing|empty)$`, Allowance: Allowance{Differs, "missing-field", ""}, wantCode: protocol.Success}},
 	},
 	{code: protocol.GetConsumerListByGroup, to: toBroker, prepare: oneConsumer, params: []param{text("consumerGroup", "{group}")}},
 	{

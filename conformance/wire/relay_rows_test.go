@@ -62,7 +62,7 @@ var offsetAdminRows = []*family{
 }
 
 var replyRules = []*rule{
-	{rows: `^without body$`, Allowance: Allowance{Differs, "send-malformed", ""}, wantCode: protocol.MessageIllegal},
+	emptyBodyRule,
 	{rows: `^(topic|b) (missing|empty)$`, Allowance: Allowance{Differs, "missing-field", ""}, wantCode: protocol.SystemError},
 	{rows: `^(queueId|e|sysFlag|f|bornTimestamp|g|flag|h) (missing|empty)`, Allowance: Allowance{SameCode, "missing-field", `^(ext|remark)$`}},
 }
