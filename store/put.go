@@ -124,6 +124,9 @@ func (s *Store) PutBatch(ms []message.Message) ([]Receipt, error) {
 	if size > s.config().MaxMessageSize+maxExtraBytes {
 		return nil, fmt.Errorf("%w: batch of %d bytes, maxMessageSize=%d", ErrMessageIllegal, size, s.config().MaxMessageSize)
 	}
+	if s.log.dledger == nil && int64(len(a.buf))+message.FillerBytes > s.log.fileSize {
+		return nil, fmt.Errorf("%w: batch of %d bytes, mappedFileSizeCommitLog=%d", ErrMessageIllegal, len(a.buf), s.log.fileSize)
+	}
 	if err := s.endGroup(a, ms[0].Topic, ms[0].QueueID); err != nil {
 		return nil, err
 	}

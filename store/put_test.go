@@ -72,6 +72,16 @@ func TestEmptyBodiesSurviveACrash(t *testing.T) {
 	require.Empty(t, ms[2].Body)
 }
 
+func TestBatchLargerThanASegmentIsRejected(t *testing.T) {
+	s := newStore(t, vfs.NewMem(), smallConfig("/store"))
+	defer s.Close()
+	m := *newMessage("T", 0, strings.Repeat("x", int(s.log.fileSize/2)))
+	_, err := s.PutBatch([]message.Message{m, m})
+	require.ErrorIs(t, err, ErrMessageIllegal)
+	require.Zero(t, s.Marks().Appended)
+	mustPut(t, s, &m)
+}
+
 func TestPreparedEntersNoQueue(t *testing.T) {
 	fsys := vfs.NewMem()
 	s := newStore(t, fsys, smallConfig("/store"))
