@@ -249,6 +249,7 @@ func (n *node) leavePending(after time.Duration) {
 	recalled := schedule("recalled", after-2*time.Second)
 	schedule("pending 1", after)
 	n.raw(protocol.RecallMessage, "topic", "Timed", "recallHandle", recalled.recall, "bname", "broker-a")
+	resumeChecks := n.suspendChecks()
 	n.half("commit at once", protocol.TransactionCommit)
 	n.half("commit if checked, but rolled back", protocol.TransactionRollback)
 	n.half("roll back when checked", protocol.TransactionUnknown)
@@ -264,6 +265,7 @@ func (n *node) leavePending(after time.Duration) {
 	schedule("delivered", 3*time.Second)
 	n.awaitDelivered("Timed", "delivered")
 	schedule("pending 2", after)
+	resumeChecks()
 }
 
 // awaitDeliveries adds what consumers get of the messages of leavePending. Repeated messages count once, except
