@@ -74,6 +74,7 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 	const (
 		committed = "1 send m; 2 consume m; 3 commit-offset g offset=1; "
 		delayed   = "1 send m class=delayed due=2; 2 consume m; "
+		slow      = "1 send m class=transactional; 30 early-rollback m; 40 commit m; "
 		held      = "1 send m; 2 deliver m lease=60 by=x; "
 	)
 	for _, tc := range []struct {
@@ -115,6 +116,11 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"filtered", single, history.Subscription{Tag: "red"}, "1 send m; 2 consume m", Phantom},
 		{"rolled back", single, pull, "1 send m class=transactional; 2 consume m", RolledBack},
 		{"committed", single, pull, "1 send m class=transactional; 2 commit m", Lost},
+		{"commit after a check's rollback", elected, pull, slow + "41 end-transaction m; 42 !power-loss", Lost},
+		{"that commit is delivered", elected, pull, slow + "41 end-transaction m; 42 consume m", ""},
+		{"that commit is delivered twice", elected, pull, slow + "41 end-transaction m; 42 consume m; 43 !kill; 50 stored m offset=1", StoredTwice},
+		{"that commit never arrives", elected, pull, slow + "41 end-transaction m outcome=unknown", ""},
+		{"that commit is not flushed", single, pull, slow + "41 end-transaction m; 42 !power-loss", ""},
 		{"recalled", elected, pull, "1 send m class=scheduled due=9; 2 recall m; 3 !kill; 9 consume m", Recalled},
 		{"unknown recall", elected, pull, "1 send m class=scheduled due=9; 2 recall m outcome=unknown; 9 consume m", ""},
 		{"deleted", single, pull, "1 send m class=scheduled due=9; 2 delete-topic t; 9 consume m", Deleted},

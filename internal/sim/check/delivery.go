@@ -66,8 +66,18 @@ func (c *checker) deletions(m *message) ops {
 // deletion cancels only pending messages, and those that a delayed request may have hit.
 func (c *checker) owed(m *message) bool {
 	return m.send != nil && succeeded(m.send) && !m.of(history.Recall).has(possible) &&
-		(m.send.Class != history.Transactional || m.of(history.Commit) != nil) &&
+		(m.send.Class != history.Transactional || c.committed(m)) &&
 		!c.deletions(m).has(func(op *history.Op) bool { return m.send.Class != history.Plain || op.Start < m.send.Start })
+}
+
+// committed reports whether the transaction of m has committed, and the cluster must learn of it. No further check follows a
+// check's rollback, so the message then depends on an acknowledged commit, which must be as durable as a send.
+func (c *checker) committed(m *message) bool {
+	if m.of(history.Commit) == nil {
+		return false
+	}
+	return !m.of(history.EarlyRollback).has(possible) ||
+		m.of(history.EndTransaction).has(func(op *history.Op) bool { return succeeded(op) && !c.mayLose(messages, op) })
 }
 
 // waiting returns the groups that still have to process m.

@@ -17,6 +17,7 @@ const (
 	Send           Kind = "send"            // one attempt
 	Commit         Kind = "commit"          // the producer's local transaction has committed
 	EndTransaction Kind = "end-transaction" // the producer reports its decision
+	EarlyRollback  Kind = "early-rollback"  // a check gets a rollback, because the local transaction is still running
 	Recall         Kind = "recall"
 	Deliver        Kind = "deliver"    // starts with the request that returned the message
 	Ack            Kind = "ack"        // the application has processed the message, whatever the outcome

@@ -70,6 +70,7 @@ var workloads = []Workload{
 	{Name: "recall", start: recall, Keys: recallKeys},
 	{Name: "recall-backlog", start: recallBacklog, Keys: recallKeys, Heavy: true},
 	{Name: "transaction", start: transaction, Keys: map[string]string{"transactionCheckMax": "1000"}},
+	{Name: "transaction-slow", start: slowTransaction, Keys: map[string]string{"transactionCheckMax": "1000"}},
 	{Name: "retry", start: retry},
 	{Name: "own-offsets", start: ownOffsets},
 	{Name: "late-restart", start: lateRestart},
