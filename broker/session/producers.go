@@ -35,6 +35,8 @@ type Client struct {
 
 	// Relayed marks a slave's connection for a client with an outdated topic route. The client may have others too.
 	Relayed bool
+	// Proxied marks a connection that a rocketd Proxy or slave has opened for the client.
+	Proxied bool
 }
 
 // Producers is the registry of connected producers, by group.
