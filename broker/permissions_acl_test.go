@@ -87,7 +87,7 @@ func TestCheckBacksNeedPubPermission(t *testing.T) {
 	checkBacks := func(o *owner) []*protocol.Command {
 		const beat = `{"clientID":"c","producerDataSet":[{"groupName":"P"}]}`
 		require.Equal(t, protocol.Success, o.signs(protocol.HeartBeat, "", beat).Code)
-		b.checkBack(open)
+		b.newCheckSender().Send(t.Context(), open, 1)
 		o.signs(protocol.HeartBeat, "", beat) // this response arrives after the check-back
 		return o.pushed
 	}
@@ -140,7 +140,7 @@ func TestCheckBacksGoToClientsThatMayEndTheTransaction(t *testing.T) {
 		resp, err := b.Handle(t.Context(), peer, beat)
 		require.NoError(t, err)
 		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
-		b.checkBack(open)
+		b.newCheckSender().Send(t.Context(), open, 1)
 		checked := len(peer.sent) > 0
 		commit := endFields(half{"m", open.QueueOffset, open.PhyOffset}, protocol.TransactionCommit, "fromTransactionCheck=true msgId="+open.UniqKey())
 		ended := b.as(c.name, "reader-secret", protocol.EndTransaction, commit, "").Code == protocol.Success

@@ -1,27 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// END_TRANSACTION(37), sent by producers, mostly one-way; RESUME_CHECK_HALF_MESSAGE(323), sent by admin tools;
-// CHECK_TRANSACTION_STATE(39), the check-back sent to producers. Java: EndTransactionProcessor, AdminBrokerProcessor,
-// AbstractTransactionalMessageCheckListener, Broker2Client.
+// END_TRANSACTION(37), sent by producers, mostly one-way; RESUME_CHECK_HALF_MESSAGE(323), sent by admin tools.
+// Java: EndTransactionProcessor, AdminBrokerProcessor.
 // Outcomes of 37: Success; SlaveNotAvailable on a slave; InvalidParameter if it is neither commit nor rollback;
-// SystemError if the half message does not exist or does not match the request; IllegalOperation after the message's
-// own time limit; the errors of a store write.
+// SystemError if the half message does not exist or does not match the request; the errors of a store write.
 // Deviations: only records of the half topic are accepted as half messages; an unknown transaction state gets a
-// response; a check-back prefers the producer that sent the half message; the message ID must match (LEDGER.md, txn-identity).
+// response; a decision after the message's immunity time is accepted; the message ID must match (LEDGER.md, txn-identity).
 
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/checkback"
 	"rocketd/broker/txn"
+	"rocketd/internal/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -55,9 +52,16 @@ func defaultTransactionSettings() TransactionSettings {
 	}
 }
 
+func (b *Broker) newCheckSender() *checkback.Sender {
+	return checkback.New(checkback.Deps{
+		BrokerName: b.cfg.Load().BrokerName, Producers: b.clients.Producers, Guard: b.Guard, Limits: b.transactionLimits,
+		Recorder: &b.diagnosis.Transactions, Clock: b.clock, Log: b.log,
+	})
+}
+
 func (b *Broker) newTransactions() *txn.Service {
 	return txn.New(txn.Deps{
-		Log: unconfirmedStore{b.store}, Offsets: b.offsets, Limits: b.transactionLimits, Host: b.storeHost, Ask: b.checkBack,
+		Log: unconfirmedStore{b.store}, Offsets: b.offsets, Limits: b.transactionLimits, Host: b.storeHost, Check: b.newCheckSender().Send,
 		Place: b.delayCommitted, Discard: b.diagnosis.Discard,
 		GiveUp: func() error {
 			_, err := b.ensureTopic(protocol.NewTopicConfig(message.TransCheckMaxTimeTopic, 1, 1, protocol.PermRead|protocol.PermWrite))
@@ -107,7 +111,7 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 	}
 	if h.CommitOrRollback != protocol.TransactionCommit && h.CommitOrRollback != protocol.TransactionRollback {
 		if half, err := b.halfMessage(h); err == nil && !namesOtherMessage(half, h.MsgID, h.TransactionID) {
-			b.recordOutcome(c, half, h)
+			b.recordOutcome(c, half, h, diagnostics.TransactionResult{FromCheck: h.FromTransactionCheck})
 		}
 		return nil, protocol.Errorf(protocol.InvalidParameter, "commitOrRollback=%d: must be %d (commit) or %d (rollback)",
 			h.CommitOrRollback, protocol.TransactionCommit, protocol.TransactionRollback)
@@ -122,14 +126,15 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 	if namesOtherMessage(half, h.MsgID, h.TransactionID) {
 		return nil, protocol.Errorf(protocol.SystemError, "the half message at %d belongs to another transaction", h.CommitLogOffset)
 	}
-	if b.recordOutcome(c, half, h); h.CommitOrRollback == protocol.TransactionRollback {
+	commit := h.CommitOrRollback == protocol.TransactionCommit
+	if !commit {
 		c.SetStatus(protocol.Success, unsetRemark)
-		err = b.transactions.Rollback(half)
-	} else {
-		err = b.transactions.Commit(half)
 	}
-	if err == nil && b.replication.ConfirmsWrites() && h.CommitOrRollback == protocol.TransactionCommit {
-		b.replication.ParkUntilDurable(c, b.replication.Durability(), b.store.Marks().Appended, nil)
+	result, err := b.transactions.End(half, commit, h.FromTransactionCheck)
+	b.recordOutcome(c, half, h, result)
+	waits := commit && (result.MustBeDurable || b.replication.ConfirmsWrites())
+	if missing := b.replication.Durability(); err == nil && waits && missing != 0 {
+		b.replication.ParkUntilDurable(c, missing, b.store.Marks().Appended, nil)
 		return nil, remoting.Parked
 	}
 	if errors.Is(err, txn.ErrNoTarget) || errors.Is(err, txn.ErrOpsPending) {
@@ -142,8 +147,8 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 }
 
 // recordOutcome counts a producer's outcome for mqadmin doctor. A Java producer quotes its listener's exception in the remark.
-func (b *Broker) recordOutcome(c *remoting.Call, half *message.Message, h *protocol.EndTransactionHeader) {
-	b.diagnosis.Transactions.Ended(b.clock.Now(), half, h, strings.Contains(c.Request().Remark, "xception"))
+func (b *Broker) recordOutcome(c *remoting.Call, half *message.Message, h *protocol.EndTransactionHeader, result diagnostics.TransactionResult) {
+	b.diagnosis.TransactionEnded(half, h.CommitOrRollback, result, strings.Contains(c.Request().Remark, "xception"))
 }
 
 // halfMessage returns the half message that a commit or rollback refers to.
@@ -154,9 +159,6 @@ func (b *Broker) halfMessage(h *protocol.EndTransactionHeader) (*message.Message
 	}
 	if err != nil {
 		return nil, err
-	}
-	if !h.FromTransactionCheck && txn.TooLate(half, b.clock.Now(), b.transactionLimits().Timeout) {
-		return nil, &protocol.Error{Code: protocol.IllegalOperation, Remark: unsetRemark}
 	}
 	if group, _ := half.Property(message.PropProducerGroup); group != h.ProducerGroup {
 		return nil, protocol.Errorf(protocol.SystemError, "The producer group wrong")
@@ -178,68 +180,6 @@ func namesOtherMessage(m *message.Message, ids ...string) bool {
 		_, phyOffset, err := message.ParseOffsetMsgID(id)
 		return id != "" && (err != nil || phyOffset != m.PhyOffset)
 	})
-}
-
-// checkBack requests the transaction state from a producer of the half message's group. It prefers the sender, then a
-// producer on the same host, because applications that share a group may not know each other's transactions.
-func (b *Broker) checkBack(half *message.Message) {
-	group, _ := half.Property(message.PropProducerGroup)
-	req, err := checkRequest(half, b.cfg.Load().BrokerName)
-	if err != nil {
-		b.log.Error().Err(err).Str("group", group).Msg("failed to build the transaction check-back for a half message")
-		return
-	}
-	members := b.clients.Producers.Channels(group)
-	first := int(b.rand.Int32N(int32(len(members))))
-	members = slices.Concat(members[first:], members[:first])
-	slices.SortStableFunc(members, func(x, y session.Client) int {
-		return cmp.Compare(distance(half.BornHost, x.Peer), distance(half.BornHost, y.Peer))
-	})
-	guard, recorded := b.Guard(), false
-	for _, member := range members {
-		allowed := guard == nil || member.Exempt || guard.MayDecide(member.User, member.Origin, destinationTopic(half))
-		if allowed && !recorded {
-			b.diagnosis.Transactions.Checked(b.clock.Now(), half, true)
-			recorded = true
-		}
-		if allowed && member.Peer.Oneway(req) == nil {
-			return
-		}
-	}
-	if !recorded {
-		b.diagnosis.Transactions.Checked(b.clock.Now(), half, false)
-	}
-	b.log.Warn().Str("group", group).Str("uniqKey", half.UniqKey()).Msg("transaction check-back failed: no producer of the group is online")
-}
-
-// distance ranks a producer for a check-back: 0 if it sent the half message, 1 if it is on the same host, else 2.
-func distance(bornHost netip.AddrPort, peer remoting.Peer) int {
-	switch addr := remoting.AddrPort(peer.RemoteAddr()); {
-	case addr == bornHost:
-		return 0
-	case addr.Addr() == bornHost.Addr():
-		return 1
-	}
-	return 2
-}
-
-func checkRequest(half *message.Message, brokerName string) (*protocol.Command, error) {
-	shown, err := txn.Shown(half)
-	if err != nil {
-		return nil, err
-	}
-	shown.TrimProperties(message.MaxPropertiesBytes) // cannot fail, because REAL_TOPIC and WAIT can be dropped
-	body, err := message.AppendRecord(nil, shown)
-	if err != nil {
-		return nil, err
-	}
-	req := protocol.NewRequest(protocol.CheckTransactionState, &protocol.CheckTransactionStateHeader{
-		Topic: half.Topic, TranStateTableOffset: half.QueueOffset, CommitLogOffset: half.PhyOffset,
-		MsgID: half.UniqKey(), TransactionID: half.UniqKey(), OffsetMsgID: half.MsgID, RPC: protocol.RPC{BrokerName: brokerName},
-	})
-	req.Flag |= protocol.FlagOneway
-	req.Body = body
-	return req, nil
 }
 
 // resumeCheck restarts the check-backs of a half message that exceeded transactionCheckMax. For any other message id it

@@ -281,14 +281,14 @@ func TestCheckImmunityTime(t *testing.T) {
 		for range 5 {
 			f.round(100 * time.Second)
 		}
-		rejected := f.end(late, protocol.TransactionCommit, "")
-		require.Equal(t, []any{protocol.IllegalOperation, unsetRemark}, []any{rejected.Code, rejected.Remark})
 		f.round(31 * time.Second)
 		checked, _ := f.nextCheckBack()
 		require.Equal(t, "late", checked.body)
 		require.Equal(t, protocol.Success, f.end(checked, protocol.TransactionRollback, "fromTransactionCheck=true").Code)
 		f.round(31 * time.Second)
 		require.Equal(t, []string{"slow"}, f.delivered())
+		require.Equal(t, protocol.Success, f.end(late, protocol.TransactionCommit, "").Code, "as in Java 4.9")
+		require.Equal(t, []string{"slow", "late"}, f.delivered())
 	})
 }
 
@@ -471,7 +471,7 @@ func (f *txnFixture) oneway(h half, decision int32, more string) {
 	f.w.WriteFrame(req)
 }
 
-// A producer reports the outcome when its transaction ends and at each check-back. The first report wins.
+// A producer reports the outcome when its transaction ends and at each check-back. Only a check's rollback is not final.
 func TestATransactionIsDecidedOnce(t *testing.T) {
 	t.Parallel()
 	const commit, rollback = protocol.TransactionCommit, protocol.TransactionRollback
@@ -481,7 +481,7 @@ func TestATransactionIsDecidedOnce(t *testing.T) {
 			asked        bool // the first report is the response to a check-back
 			want         []string
 		}{
-			{commit, commit, true, []string{"m"}}, {commit, commit, false, []string{"m"}}, {rollback, commit, true, nil},
+			{commit, commit, true, []string{"m"}}, {commit, commit, false, []string{"m"}}, {rollback, commit, true, []string{"m"}},
 			{rollback, commit, false, nil}, {commit, rollback, true, []string{"m"}},
 		} {
 			t.Run(fmt.Sprint(restart, c), func(t *testing.T) {
@@ -496,7 +496,7 @@ func TestATransactionIsDecidedOnce(t *testing.T) {
 					if c.asked {
 						slices.Reverse(deciding)
 					}
-					require.Equal(t, protocol.Success, f.end(deciding[0], c.first, "fromTransactionCheck=true").Code)
+					require.Equal(t, protocol.Success, f.end(deciding[0], c.first, fmt.Sprint("fromTransactionCheck=", c.asked)).Code)
 					if restart != "" {
 						testkit.Eventually(t, func() bool {
 							f.clock.Advance(time.Second)
@@ -512,9 +512,13 @@ func TestATransactionIsDecidedOnce(t *testing.T) {
 					for _, h := range deciding {
 						require.Equal(t, protocol.Success, f.end(h, c.later, "").Code, "as in Java")
 					}
+					halves := 3
+					if c.first == rollback && c.asked {
+						halves++ // the overriding commit stores a copy
+					}
 					f.round(31 * time.Second)
 					require.Equal(t, c.want, f.delivered())
-					require.Len(t, f.b.records(message.HalfTopic), 3, "no further check-back")
+					require.Len(t, f.b.records(message.HalfTopic), halves, "no further check-back")
 				})
 			})
 		}

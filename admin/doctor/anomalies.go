@@ -60,7 +60,7 @@ func (r *reviewer) note(lines []say.Phrase) {
 
 func (r *reviewer) reviewAnomalies() {
 	r.reviewTransactions()
-	var again, mistimed, notes []say.Phrase
+	var again, mistimed, overridden, notes []say.Phrase
 	for _, a := range r.sumByCause(anomaliesOf) {
 		if g := r.groups[a.Group]; !r.concerns(a.Group, a.Topic) || a.Group != "" && (g == nil || r.RouteTo(g) != "") {
 			continue
@@ -81,6 +81,10 @@ func (r *reviewer) reviewAnomalies() {
 			if a.Cause != diagnostics.DelayPast || a.Count >= minFailures { // an application may schedule what is already due
 				to = &mistimed
 			}
+		} else if a.Cause == diagnostics.CommitOverCheck {
+			line, to = describeCommitsOverChecks(a), &overridden
+		} else if a.Cause == diagnostics.RollbackAfterCommit || a.Cause == diagnostics.CommitAfterRollback {
+			continue // transactionsContradicted reports them
 		} else {
 			line = say.T("{1}: {2}", a.Topic, say.T("{1} ({2})", a.Cause, a.Count))
 		}
@@ -99,5 +103,6 @@ func (r *reviewer) reviewAnomalies() {
 	}
 	r.observe(say.T("messages were delivered again"), again...)
 	r.observe(say.T("messages do not get the requested delay"), mistimed...)
+	r.observe(say.T("transaction checks roll back transactions that commit"), overridden...)
 	r.note(notes)
 }

@@ -95,8 +95,10 @@ var (
 		syncMasterDoesNotWait, alertsFailing,
 		archiveFailing, archiveDamaged, archiveLost, archiveAbandoned, archiveIncomplete,
 	}
-	clientRules = []func(*Snapshot) []*Finding{topicsReadOnly, sendsFailing, topicsMissing, unknownGroupsBlocked, topicsUnread, transactionsUndecided, routeSkips}
-	groupRules  = []func(*Snapshot, *Group) *Finding{
+	clientRules = []func(*Snapshot) []*Finding{
+		topicsReadOnly, sendsFailing, topicsMissing, unknownGroupsBlocked, topicsUnread, transactionsUndecided, transactionsContradicted, routeSkips,
+	}
+	groupRules = []func(*Snapshot, *Group) *Finding{
 		notConsuming, offsetBeyond, consumersFailing, queuesStalled, lagging, subscriptionsDiffer, sameClientID,
 		modelsDiffer, listenersDiffer, namespacesDiffer, allocationDiffers, rebalancing, acksLate, broadcastStalled, matchesNothing, wrongTopic,
 		newDeadLetters, routeBehind, fifoUnordered, retriesStranded, retryTopicShared, liteUnsubscribed,

@@ -278,6 +278,6 @@ func producersGone(_ *Snapshot, b *Broker) *Finding {
 	return &Finding{
 		Kind: "producers-gone", Level: Wrong, What: say.T("{1} unresolved {1|transaction|transactions} with no producer to check", count),
 		Evidence: say.T("No producer of {1} is connected.", groups[:min(len(groups), 5)]), Page: "waiting", Command: say.Command("producer", "-b", b.Addr),
-		WayOut: say.T("Start a producer soon: after transactionCheckMax checks the Broker discards the half messages."),
+		WayOut: say.T("Start a producer soon: the Broker discards the half messages after fileReservedTime, or after an hour if they are many or large."),
 	}
 }

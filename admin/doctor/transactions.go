@@ -44,7 +44,7 @@ func explainChecks(t diagnostics.Transactions) (cause string, what, remedy say.P
 			say.T("Give every producer of the group a transaction listener, and check whether it hangs. A gRPC producer also sends no answer if its checker returns UNKNOWN or fails.")
 	}
 	return "no-producer", say.T("no producer of {1} was connected for its transaction checks", t.Group),
-		say.T("Start a producer soon: after transactionCheckMax checks the Broker discards the half messages.")
+		say.T("Start a producer soon: the Broker discards the half messages after fileReservedTime, or after an hour if they are many or large.")
 }
 
 func (s *Snapshot) describeTransactions(t diagnostics.Transactions) say.Phrase {
@@ -86,6 +86,34 @@ func transactionsUndecided(s *Snapshot) (found []*Finding) {
 		}
 	}
 	return found
+}
+
+// transactionsContradicted reports the commits and rollbacks that came after the opposite outcome was final.
+func transactionsContradicted(s *Snapshot) (found []*Finding) {
+	for _, a := range s.sumByCause(anomaliesOf) {
+		var what say.Phrase
+		switch a.Cause {
+		case diagnostics.RollbackAfterCommit:
+			what = say.T("{1} {1|message was|messages were} delivered although the producer rolled the transaction back", a.Count)
+		case diagnostics.CommitAfterRollback:
+			what = say.T("{1} {1|commit|commits} had no effect, because the producer had already rolled the transaction back", a.Count)
+		default:
+			continue
+		}
+		found = append(found, &Finding{
+			Kind: "transactions-contradicted", Level: Wrong, Subject: a.Topic, Topic: a.Topic, detail: a.Cause, cause: a.Cause, Page: "topics",
+			Since: a.First, recurred: a.Last, What: what,
+			Evidence: say.T("The last was at {1}, for the message {2} from {3}.", a.Last, a.MessageID, a.Client),
+			WayOut:   say.T("Compare these messages with your data. A check must return UNKNOWN while the local transaction runs, and then its outcome."),
+		})
+	}
+	return found
+}
+
+func describeCommitsOverChecks(a Discards) say.Phrase {
+	what := say.T("{1}: {2} {2|transaction was|transactions were} committed and delivered although a check got a rollback, the last at {3}.",
+		a.Topic, a.Count, a.Last)
+	return say.T("{1} Return UNKNOWN while the local transaction runs, or a lost commit request loses the message.", what)
 }
 
 func (r *reviewer) reviewTransactions() {

@@ -65,7 +65,9 @@ type Deps struct {
 	Offsets Offsets
 	Limits  func() Limits
 	Host    netip.AddrPort // born host and store host of op records
-	// Ask sends a transaction check request to a producer. It must not block.
+	// Check sends a transaction's check with the given number, starting at 1, and reports whether it has reached a producer.
+	Check func(ctx context.Context, half *message.Message, number int) bool
+	// Ask is used if Check is nil. Each call counts as a check that has reached a producer.
 	Ask func(half *message.Message)
 	// Place redirects a committed delayed or scheduled message to the system topic in which it waits.
 	Place func(m *message.Message)
@@ -83,74 +85,45 @@ type Service struct {
 	offsets            Offsets
 	limits             func() Limits
 	host               netip.AddrPort
-	checkProducer      func(half *message.Message)
+	checkProducer      func(ctx context.Context, half *message.Message, number int) bool
 	redirectDelayed    func(m *message.Message)
 	ensureDiscardTopic func() error
 	onDiscard          diagnostics.DiscardFunc
 	clock              clockwork.Clock
 	logger             zerolog.Logger
 
-	// Commit and Rollback take this lock for reading. The transaction check takes it for writing while it verifies that
+	// End takes this lock for reading. The transaction check takes it for writing while it verifies that
 	// a half message is undecided and appends it again, so that a just committed message is never appended again.
 	deciding sync.RWMutex
+	// ending serializes the decisions of one transaction. The born timestamp, which all copies share, selects the lock.
+	ending [64]sync.Mutex
 
 	opsMu      sync.Mutex
-	pending    map[int32]*pendingOps
+	pending    map[opKind]*pendingOps
 	opsDropped bool          // a commit or rollback got no op record, because the buffer was full
 	wake       notify.Signal // wakes the goroutine that writes op records
 
 	decisions decisions
+	missed    missedChecks
 	stats     topicStats
 	start     int64 // end offset of the commit log when the Service was created
 }
 
 // New returns a Service. Its background work starts with Run.
 func New(d Deps) *Service {
+	if d.Check == nil {
+		d.Check = func(_ context.Context, half *message.Message, _ int) bool {
+			d.Ask(half)
+			return true
+		}
+	}
 	return &Service{
 		log: d.Log, offsets: d.Offsets, limits: d.Limits, host: d.Host, clock: d.Clock, logger: d.Logger,
-		checkProducer: d.Ask, redirectDelayed: d.Place, ensureDiscardTopic: d.GiveUp, onDiscard: d.Discard,
-		pending: map[int32]*pendingOps{}, wake: notify.NewSignal(), decisions: newDecisions(),
-		stats: topicStats{byTopic: map[string]*TopicStats{}}, start: d.Log.Marks().Appended,
+		checkProducer: d.Check, redirectDelayed: d.Place, ensureDiscardTopic: d.GiveUp, onDiscard: d.Discard,
+		pending: map[opKind]*pendingOps{}, wake: notify.NewSignal(), decisions: newDecisions(),
+		missed: missedChecks{uncounted: map[queuePos]bool{}, byGroup: map[string]int{}},
+		stats:  topicStats{byTopic: map[string]*TopicStats{}}, start: d.Log.Marks().Appended,
 	}
-}
-
-// Commit writes the message to its real queue. It has no effect if the transaction is already decided.
-func (s *Service) Commit(half *message.Message) error {
-	m, err := committed(half)
-	if err != nil {
-		return err
-	}
-	return s.decide(half, true, func() error {
-		s.redirectDelayed(m)
-		_, err := s.log.Put(m)
-		return err
-	})
-}
-
-// Rollback discards a half message. It has no effect if the transaction is already decided.
-func (s *Service) Rollback(half *message.Message) error {
-	return s.decide(half, false, func() error {
-		s.record(half, diagnostics.CauseRolledBack, "the producer rolled the transaction back")
-		return nil
-	})
-}
-
-func (s *Service) decide(half *message.Message, commit bool, apply func() error) error {
-	s.deciding.RLock()
-	defer s.deciding.RUnlock()
-	offsets, first := s.claim(half)
-	if first {
-		if err := apply(); err != nil {
-			s.unclaim(half.QueueID, offsets)
-			return err
-		}
-		s.countDecision(half, commit)
-		// A half message stored before startup is in the waiting count only if the check has appended it again since.
-		if half.PhyOffset >= s.start || len(offsets) > 1 {
-			s.addWaiting(half, -1)
-		}
-	}
-	return s.addOp(half.QueueID, offsets)
 }
 
 // Resume moves a message from TRANS_CHECK_MAX_TIME_TOPIC back to the half queue, to be checked again.
@@ -160,11 +133,16 @@ func (s *Service) Resume(m *message.Message) error {
 	if !resumed.TrimProperties(message.MaxPropertiesBytes) {
 		resumed.Properties = message.RemoveProperty(m.Properties, message.PropTransactionChecks)
 	}
-	_, err := s.log.Put(resumed)
-	if err == nil {
+	s.deciding.Lock()
+	defer s.deciding.Unlock()
+	if err := s.put(resumed); err != nil {
+		return err
+	}
+	if t := s.lookup(resumed); !t.state.decided() {
+		s.decisions.setUndecided(t, stateOpen)
 		s.Stored(resumed)
 	}
-	return err
+	return nil
 }
 
 // Run writes op records and runs the transaction check until ctx ends.
@@ -239,11 +217,12 @@ func (s *Service) round(ctx context.Context, queueID int32) error {
 			break
 		}
 		var passed bool
-		if passed, failure = s.checkOne(ops, queueID, at, start); !passed {
+		if passed, failure = s.checkOne(ctx, ops, queueID, at, start); !passed {
 			break
 		}
 		at++
 	}
+	s.endMissedRound(queueID, at)
 	op := ops.progress()
 	if at == first && op == firstOp {
 		return failure
@@ -302,7 +281,7 @@ func (s *Service) halfAt(queueID int32, at int64) (*message.Message, error) {
 }
 
 // checkOne processes the half message at a queue offset and reports whether the round may advance past it.
-func (s *Service) checkOne(ops *opReader, queueID int32, at int64, start time.Time) (passed bool, err error) {
+func (s *Service) checkOne(ctx context.Context, ops *opReader, queueID int32, at int64, start time.Time) (passed bool, err error) {
 	if done, err := ops.take(at); done || err != nil {
 		return done, err
 	}
@@ -317,11 +296,11 @@ func (s *Service) checkOne(ops *opReader, queueID int32, at int64, start time.Ti
 	}
 	limits := s.limits()
 	age := start.Sub(time.UnixMilli(half.BornTimestampMs))
-	checks, found := checkCount(half)
+	checks, found := s.countedChecks(half)
 	if found && checks >= limits.MaxChecks {
-		return s.discard(half, fmt.Sprintf("was not resolved after transactionCheckMax=%d checks", limits.MaxChecks))
+		return s.discard(ops, half, fmt.Sprintf("was not resolved after transactionCheckMax=%d checks", limits.MaxChecks))
 	} else if age > limits.MaxAge {
-		return s.discard(half, "is older than fileReservedTime")
+		return s.discard(ops, half, "is older than fileReservedTime")
 	}
 	span, own := immunity(half, limits.Timeout)
 	switch {
@@ -330,7 +309,7 @@ func (s *Service) checkOne(ops *opReader, queueID int32, at int64, start time.Ti
 	case !own && age >= 0 && age < span:
 		return false, nil
 	}
-	return s.sendCheck(ops, half, checks)
+	return s.sendCheck(ctx, ops, half, checks)
 }
 
 // checkCount returns how many times a half message has been checked.
@@ -341,19 +320,23 @@ func checkCount(half *message.Message) (checks int, found bool) {
 }
 
 // sendCheck stores a copy of an undecided half message and queries its producer about the copy.
-func (s *Service) sendCheck(ops *opReader, half *message.Message, checks int) (passed bool, err error) {
-	copied, done, err := s.storeCopy(ops, half, max(checks+1, firstCheck))
+func (s *Service) sendCheck(ctx context.Context, ops *opReader, half *message.Message, checks int) (passed bool, err error) {
+	number := max(checks+1, firstCheck)
+	copied, done, err := s.storeCopy(ops, half, number)
 	if unstorable(err) { // without a copy the checks cannot be counted, so check once and discard
-		s.checkProducer(half)
-		return s.discard(half, "has too many properties to be checked again")
+		s.checkProducer(ctx, half, number)
+		return s.discard(ops, half, "has too many properties to be checked again")
 	}
 	if copied == nil {
 		return done, err
 	}
 	copied.StoreTimestampMs = half.StoreTimestampMs
+	if !s.checkProducer(ctx, copied, number) {
+		s.missed.add(copied, s.clock.Now())
+		return true, nil
+	}
 	s.logger.Info().Str("realTopic", realTopic(half)).Str("uniqKey", half.UniqKey()).Int64("offset", copied.QueueOffset).
 		Int64("commitLogOffset", copied.PhyOffset).Msg("sending a transaction check request to the producer")
-	s.checkProducer(copied)
 	return true, nil
 }
 
@@ -363,7 +346,7 @@ func (s *Service) postpone(ops *opReader, half *message.Message) (passed bool, e
 	checks, _ := checkCount(half)
 	copied, done, err := s.storeCopy(ops, half, checks)
 	if unstorable(err) { // too large to append again; its producer can still commit it after the discard
-		return s.discard(half, "has too many properties to be checked again")
+		return s.discard(ops, half, "has too many properties to be checked again")
 	}
 	return copied != nil || done, err
 }
@@ -373,40 +356,39 @@ func unstorable(err error) bool {
 	return errors.Is(err, store.ErrPropertiesTooLarge) || errors.Is(err, store.ErrMessageIllegal)
 }
 
-// storeCopy appends a copy of a half message, unless the transaction was decided meanwhile (done). The copy records the
-// offset of the original, because after a failover the new master may scan both.
+// storeCopy appends a copy of a half message, unless the transaction was decided meanwhile (done).
 func (s *Service) storeCopy(ops *opReader, half *message.Message, checks int) (copied *message.Message, done bool, err error) {
 	s.deciding.Lock()
 	defer s.deciding.Unlock()
-	if done, err := s.recheckDecided(ops, half); done || err != nil {
+	t, done, err := s.recheckDecided(ops, half)
+	if done || err != nil {
 		return nil, done, err
 	}
-	copied = half.CopyTo(half.Topic, half.QueueID)
+	copied = copyOf(half)
 	if checks > 0 {
 		copied.SetProperty(message.PropTransactionChecks, strconv.Itoa(checks))
-	}
-	if _, known := half.Property(message.PropTranPreparedOffset); !known {
-		copied.SetProperty(message.PropTranPreparedOffset, strconv.FormatInt(half.QueueOffset, 10))
 	}
 	if err := s.put(copied); err != nil {
 		return nil, false, err
 	}
-	s.addCopy(half, copied.QueueOffset)
+	s.decisions.addCopy(t, copied.QueueOffset)
 	if half.PhyOffset < s.start {
 		s.Stored(half)
 	}
 	return copied, false, nil
 }
 
-// recheckDecided reports whether a half message, or the original it was copied from, has been decided by now.
-func (s *Service) recheckDecided(ops *opReader, half *message.Message) (done bool, err error) {
+// recheckDecided reports whether the transaction of a half message has been decided by now. It writes the buffered op records,
+// because Recover does not look at a half message that the round has passed.
+func (s *Service) recheckDecided(ops *opReader, half *message.Message) (t transaction, done bool, err error) {
 	if _, err := s.writeOps(true); err != nil {
-		return false, err
+		return t, false, err
 	}
 	if done, err := ops.take(half.QueueOffset); done || err != nil {
-		return done, err
+		return t, done, err
 	}
-	return s.originalDecided(half), nil
+	t = s.lookup(half)
+	return t, t.state.decided(), nil
 }
 
 // put stores a copy of a half message and fills in its offsets and message ID.
@@ -422,12 +404,18 @@ func (s *Service) put(m *message.Message) error {
 
 // discard moves a half message that was never decided to TRANS_CHECK_MAX_TIME_TOPIC. After a temporary error the round
 // must not advance past the message.
-func (s *Service) discard(half *message.Message, reason string) (passed bool, err error) {
-	s.logger.Error().Str("realTopic", realTopic(half)).Str("uniqKey", half.UniqKey()).Int64("offset", half.QueueOffset).
-		Msg("transaction was never committed or rolled back; moving its half message to " + message.TransCheckMaxTimeTopic)
+func (s *Service) discard(ops *opReader, half *message.Message, reason string) (passed bool, err error) {
 	if err := s.ensureDiscardTopic(); err != nil {
 		return false, err
 	}
+	s.deciding.Lock()
+	defer s.deciding.Unlock()
+	t, done, err := s.recheckDecided(ops, half)
+	if done || err != nil {
+		return done, err
+	}
+	s.logger.Error().Str("realTopic", realTopic(half)).Str("uniqKey", half.UniqKey()).Int64("offset", half.QueueOffset).
+		Msg("transaction was never committed or rolled back; moving its half message to " + message.TransCheckMaxTimeTopic)
 	switch _, err := s.log.Put(half.CopyTo(message.TransCheckMaxTimeTopic, 0)); {
 	case unstorable(err):
 		s.logger.Error().Err(err).Int64("commitLogOffset", half.PhyOffset).Msg("failed to move a half message that has run out of transaction checks to the discard topic; skipping the message")
@@ -437,7 +425,8 @@ func (s *Service) discard(half *message.Message, reason string) (passed bool, er
 	if half.PhyOffset >= s.start {
 		s.addWaiting(half, -1)
 	}
-	if !s.isDecided(half.QueueID, half.QueueOffset) && !s.originalDecided(half) { // its op record may be unwritten
+	if t.state == stateOpen { // after a failover, the check may scan several copies of one transaction
+		s.decisions.setUndecided(t, stateDiscarded)
 		group, _ := half.Property(message.PropProducerGroup)
 		s.record(half, diagnostics.CauseUnresolved, "a transaction of the producer group "+group+" "+reason)
 	}

@@ -238,7 +238,7 @@ func TestAFullStoreStopsTheRound(t *testing.T) {
 	require.ErrorContains(t, f.round(context.Background(), 0), "full")
 	require.Empty(t, f.checked)
 	require.Empty(t, f.log.progress, "the offsets do not advance")
-	pending := f.pending[decided.QueueID]
+	pending := f.pending[opKind{queueID: decided.QueueID}]
 	pending.text = bytes.Repeat(pending.text, maxPendingOp)
 	require.ErrorIs(t, f.Rollback(decided), ErrOpsPending, "pending decisions are bounded")
 	pending.text = pending.text[:2] // OpMaxBytes is 10 in this fixture

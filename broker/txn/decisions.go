@@ -1,26 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// decisions.go: tracks which half messages are decided (committed or rolled back), for as long as the commit log has
-// them. A producer may send a decision when its transaction ends and again for each check, for the original and for
-// each copy. Only the first decision takes effect (see claim).
+// decisions.go: tracks the state of each half message, for as long as the commit log has it. A producer may send a decision
+// when its transaction ends and again for each check, for the original and for each copy, so all of them share one state.
 
 package txn
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 
 	"rocketd/protocol/message"
 )
 
-// decisions is the set of committed or rolled-back half messages. Decisions from before startup are loaded on demand.
+// state is the outcome of a transaction so far. A greater state replaces a lesser one, so op records can be loaded in any order.
+type state uint8
+
+const (
+	stateOpen             state = iota
+	stateDiscarded              // moved to TRANS_CHECK_MAX_TIME_TOPIC since the start; it has no op record
+	stateOldCheckRollback       // as stateCheckRollback, from before the start
+	stateCheckRollback          // rolled back in the response to a check; a commit overrides it
+	stateOldFinal               // committed or rolled back before the start; an op record does not say which
+	stateRolledBack
+	stateCommitted
+
+	stateBits = 3
+)
+
+// decided reports whether the transaction gets no further checks.
+func (st state) decided() bool { return st >= stateOldCheckRollback }
+
+func (st state) final() bool { return st >= stateOldFinal }
+
+// maxTrackedCopies bounds the memory of a transaction that stays open for days. Older copies find their state through the original.
+const maxTrackedCopies = 32
+
+// decisions holds the states of the half messages. Decisions from before startup are loaded on demand.
 type decisions struct {
 	mu     sync.Mutex
-	bits   map[queuePos]uint64   // bitmap of the decided half messages, one word per 64 consecutive queue offsets
-	copies map[queuePos]*[]int64 // for undecided half messages that were copied: offsets of the original and all copies
-	unread map[int32]opRecord    // by half queue: the newest op record from before the start that is not loaded yet
-	low    map[int32]int64       // by half queue: decisions below this offset have been pruned
+	bits   map[queuePos][stateBits]uint64 // the states of 64 consecutive queue offsets, with one word for each bit of a state
+	copies map[queuePos]*[]int64          // for undecided half messages that were copied: offsets of the original, then of its copies
+	unread map[int32]opRecord             // by half queue: the newest op record from before the start that is not loaded yet
+	low    map[int32]int64                // by half queue: decisions below this offset have been pruned
 }
 
 // queuePos identifies a half message or, in decisions.bits, a block of 64 consecutive ones.
@@ -33,117 +56,121 @@ type queuePos struct {
 type opRecord struct{ offset, phyOffset int64 }
 
 func newDecisions() decisions {
-	return decisions{bits: map[queuePos]uint64{}, copies: map[queuePos]*[]int64{}, unread: map[int32]opRecord{}, low: map[int32]int64{}}
-}
-
-func (d *decisions) has(queueID int32, offset int64) bool {
-	return d.bits[queuePos{queueID, offset / 64}]>>(offset%64)&1 != 0
-}
-
-func (d *decisions) set(queueID int32, offset int64) {
-	if offset >= 0 { // a corrupt op record may list a negative offset
-		d.bits[queuePos{queueID, offset / 64}] |= 1 << (offset % 64)
+	return decisions{
+		bits: map[queuePos][stateBits]uint64{}, copies: map[queuePos]*[]int64{}, unread: map[int32]opRecord{}, low: map[int32]int64{},
 	}
 }
 
-// original returns the queue offset of the half message that this one was copied from. Any client can set that
+func (d *decisions) get(queueID int32, offset int64) (st state) {
+	for i, word := range d.bits[queuePos{queueID, offset / 64}] {
+		st |= state(word>>(offset%64)&1) << i
+	}
+	return st
+}
+
+func (d *decisions) set(queueID int32, offset int64, st state) {
+	block, bit := queuePos{queueID, offset / 64}, offset%64
+	words := d.bits[block]
+	for i := range words {
+		words[i] &^= 1 << bit
+		words[i] |= uint64(st>>i&1) << bit
+	}
+	d.bits[block] = words
+}
+
+// raise sets a state unless the half message has a greater one.
+func (d *decisions) raise(queueID int32, offset int64, st state) {
+	if offset >= 0 && st > d.get(queueID, offset) { // a corrupt op record may list a negative offset
+		d.set(queueID, offset, st)
+	}
+}
+
+// original returns the half message that this one was copied from, or else half itself. A client may have set that
 // property, so both messages are compared.
-func (s *Service) original(half *message.Message) (int64, bool) {
+func (s *Service) original(half *message.Message) *message.Message {
 	text, copied := half.Property(message.PropTranPreparedOffset)
 	if !copied {
-		return 0, false
+		return half
 	}
 	offset, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || offset >= half.QueueOffset {
-		return 0, false
+		return half
 	}
 	phyOffset, _, _, ok := s.log.TagsCodeAt(message.HalfTopic, half.QueueID, offset)
 	if !ok {
-		return 0, false
+		return half
 	}
 	m, err := s.log.Message(phyOffset)
-	return offset, err == nil && m.UniqKey() == half.UniqKey() && m.BornTimestampMs == half.BornTimestampMs && m.BornHost == half.BornHost
+	if err != nil || m.UniqKey() != half.UniqKey() || m.BornTimestampMs != half.BornTimestampMs || m.BornHost != half.BornHost {
+		return half
+	}
+	return m
 }
 
-// claim marks a half message, its original and its copies as decided and returns their offsets. first reports whether
-// the transaction was undecided until now.
-func (s *Service) claim(half *message.Message) (offsets []int64, first bool) {
+// transaction is what the Service knows about a half message and its copies.
+type transaction struct {
+	queueID int32
+	offsets []int64 // in the half queue: the original, then the known copies
+	state   state
+}
+
+// lookup returns the transaction of a half message or of a copy.
+func (s *Service) lookup(half *message.Message) transaction {
+	original := s.original(half)
 	d := &s.decisions
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s.loadOldOps(half)
-	first = !d.has(half.QueueID, half.QueueOffset)
-	offsets = []int64{half.QueueOffset}
-	if related := d.copies[queuePos{half.QueueID, half.QueueOffset}]; related != nil {
-		offsets = *related
-	} else if origOffset, ok := s.original(half); ok {
-		first = first && !d.has(half.QueueID, origOffset)
-		offsets = append(offsets, origOffset)
+	s.loadOldOps(original)
+	t := transaction{queueID: half.QueueID, offsets: []int64{original.QueueOffset}}
+	if related := d.copies[queuePos{t.queueID, original.QueueOffset}]; related != nil {
+		t.offsets = slices.Clone(*related)
 	}
-	for _, offset := range offsets {
-		d.set(half.QueueID, offset)
-		delete(d.copies, queuePos{half.QueueID, offset})
+	if !slices.Contains(t.offsets, half.QueueOffset) {
+		t.offsets = append(t.offsets, half.QueueOffset)
 	}
-	return offsets, first
+	for _, offset := range t.offsets {
+		t.state = max(t.state, d.get(t.queueID, offset))
+	}
+	return t
+}
+
+// decide gives a transaction a decided state, and buffers its op record.
+func (s *Service) decide(t transaction, st state) error {
+	d := &s.decisions
+	d.mu.Lock()
+	for _, offset := range t.offsets {
+		d.raise(t.queueID, offset, st)
+		delete(d.copies, queuePos{t.queueID, offset})
+	}
+	d.mu.Unlock()
+	return s.addOp(opKind{queueID: t.queueID, checkRollback: !st.final()}, t.offsets)
+}
+
+// setUndecided switches a transaction between stateOpen and stateDiscarded. The caller holds Service.deciding for writing.
+func (d *decisions) setUndecided(t transaction, st state) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.set(t.queueID, t.offsets[0], st)
 }
 
 // Untouched reports whether a half message is undecided and has not been checked since the start.
 func (s *Service) Untouched(half *message.Message) bool {
-	d := &s.decisions
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	s.loadOldOps(half)
-	return !d.has(half.QueueID, half.QueueOffset) && d.copies[queuePos{half.QueueID, half.QueueOffset}] == nil
+	t := s.lookup(half)
+	return t.state == stateOpen && len(t.offsets) == 1
 }
 
-// unclaim reverts claim after a decision failed to apply.
-func (s *Service) unclaim(queueID int32, offsets []int64) {
-	d := &s.decisions
+// addCopy records that a transaction has a new copy at the given offset. The caller holds Service.deciding for writing.
+func (d *decisions) addCopy(t transaction, offset int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, offset := range offsets {
-		d.bits[queuePos{queueID, offset / 64}] &^= 1 << (offset % 64)
-		d.copies[queuePos{queueID, offset}] = &offsets
+	related := append(t.offsets, offset)
+	for len(related) > 1+maxTrackedCopies {
+		delete(d.copies, queuePos{t.queueID, related[1]})
+		related = slices.Delete(related, 1, 2)
 	}
-}
-
-// addCopy records that a half message was copied to the given offset.
-func (s *Service) addCopy(half *message.Message, offset int64) {
-	d := &s.decisions
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	at := queuePos{half.QueueID, half.QueueOffset}
-	related := d.copies[at]
-	if related == nil {
-		origOffset, isCopy := s.original(half)
-		if isCopy {
-			// half is itself a copy that a transaction check made before startup
-			related = d.copies[queuePos{half.QueueID, origOffset}]
-		}
-		if related == nil {
-			related = new([]int64)
-			if isCopy {
-				*related = append(*related, origOffset)
-				d.copies[queuePos{half.QueueID, origOffset}] = related
-			}
-		}
-		*related = append(*related, half.QueueOffset)
-		d.copies[at] = related
+	for _, offset := range related {
+		d.copies[queuePos{t.queueID, offset}] = &related
 	}
-	*related = append(*related, offset)
-	d.copies[queuePos{half.QueueID, offset}] = related
-}
-
-// originalDecided reports whether a half message is a copy of a decided one.
-func (s *Service) originalDecided(half *message.Message) bool {
-	origOffset, ok := s.original(half)
-	if !ok {
-		return false
-	}
-	s.decisions.mu.Lock()
-	defer s.decisions.mu.Unlock()
-	s.loadOldOps(half)
-	return s.decisions.has(half.QueueID, origOffset)
 }
 
 // loadOldOps loads the op records written before startup that may decide half, which are those after it in the commit
@@ -158,7 +185,7 @@ func (s *Service) loadOldOps(half *message.Message) {
 	for next.offset >= 0 && next.phyOffset > half.PhyOffset {
 		op, _ := s.log.Message(next.phyOffset) // an unreadable record is treated as empty
 		for _, offset := range s.offsetsOf(op) {
-			d.set(half.QueueID, offset)
+			d.raise(half.QueueID, offset, stateOfOp(op))
 		}
 		next = s.opBefore(half.QueueID, next.offset)
 	}
@@ -187,6 +214,6 @@ func (d *decisions) prune(queueID int32, low int64) {
 		return
 	}
 	d.low[queueID] = low
-	maps.DeleteFunc(d.bits, func(at queuePos, _ uint64) bool { return at.queueID == queueID && at.offset < low/64 })
+	maps.DeleteFunc(d.bits, func(at queuePos, _ [stateBits]uint64) bool { return at.queueID == queueID && at.offset < low/64 })
 	maps.DeleteFunc(d.copies, func(at queuePos, _ *[]int64) bool { return at.queueID == queueID && at.offset < low })
 }

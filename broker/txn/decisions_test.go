@@ -100,9 +100,9 @@ func TestDecisionsArePrunedWithTheLog(t *testing.T) {
 	}
 	f.decisions.prune(0, 130)
 	require.Len(t, f.decisions.bits, 2)
-	require.False(t, f.decisions.has(0, 127))
-	require.True(t, f.decisions.has(0, 130))
-	require.False(t, f.decisions.has(0, 200))
+	require.False(t, f.isDecided(0, 127))
+	require.True(t, f.isDecided(0, 130))
+	require.False(t, f.isDecided(0, 200))
 }
 
 // A half message stored with a timestamp in the future is still checked, and does not block later ones.

@@ -23,6 +23,7 @@ func Prepare(m *message.Message) {
 	if id := m.UniqKey(); id != "" {
 		m.SetProperty(message.PropTransactionID, id)
 	}
+	m.RemoveProperty(message.PropTranPreparedOffset) // a consumed message that is sent again starts a new transaction
 	m.SysFlag &^= message.TranMask
 	m.Redirect(message.HalfTopic, 0)
 }
@@ -94,9 +95,12 @@ func immunity(half *message.Message, timeout time.Duration) (span time.Duration,
 	return max(time.Duration(min(max(seconds, 0), maxSeconds))*time.Second, timeout), true
 }
 
-// TooLate reports whether a producer's unsolicited commit or rollback arrives after the message's own immunity time.
-// The response to the transaction check then decides instead.
-func TooLate(half *message.Message, now time.Time, timeout time.Duration) bool {
-	span, own := immunity(half, timeout)
-	return own && now.Sub(time.UnixMilli(half.BornTimestampMs)) > span
+// copyOf returns a half message for appending it again. The copy records the offset of the original, because after a failover the
+// new master may scan both.
+func copyOf(half *message.Message) *message.Message {
+	copied := half.CopyTo(half.Topic, half.QueueID)
+	if _, known := half.Property(message.PropTranPreparedOffset); !known {
+		copied.SetProperty(message.PropTranPreparedOffset, strconv.FormatInt(half.QueueOffset, 10))
+	}
+	return copied
 }

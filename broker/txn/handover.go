@@ -58,7 +58,7 @@ func (s *Service) forward(ops *opReader, queueID int32, at int64, send func(half
 		return false, err
 	}
 	half, err := s.halfAt(queueID, at)
-	if err != nil || half == nil || s.isDecided(queueID, at) || s.originalDecided(half) {
+	if err != nil || half == nil || s.lookup(half).state.decided() {
 		return false, err
 	}
 	err = send(half)

@@ -10,6 +10,7 @@ package txn
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -25,27 +26,55 @@ import (
 const (
 	opTag        = "d"
 	opSeparator  = ','
-	maxPendingOp = 4 << 20 // maximum bytes of buffered decisions per queue; reached only if writes fail
+	maxPendingOp = 4 << 20 // maximum bytes of buffered decisions per opKind; reached only if writes fail
 )
 
 // ErrOpsPending means that too many decisions are buffered, because the store is rejecting op records.
 var ErrOpsPending = errors.New("too many transaction op records are waiting to be written")
 
-// pendingOps buffers the decided offsets of one half queue until they are written as an op record.
+// propCheckRollback marks an op record that lists only rollbacks from responses to checks. Java and earlier releases ignore it.
+const propCheckRollback = "ROCKETD_CHECK_ROLLBACK"
+
+// opKind says which decisions can share an op record.
+type opKind struct {
+	queueID       int32
+	checkRollback bool
+}
+
+// compare puts final outcomes first, so that a crash between two records loses only one that a check can repeat.
+func (k opKind) compare(other opKind) int {
+	switch {
+	case k.checkRollback == other.checkRollback:
+		return cmp.Compare(k.queueID, other.queueID)
+	case k.checkRollback:
+		return 1
+	}
+	return -1
+}
+
+// stateOfOp returns the state of the half messages that an op record from before the start lists.
+func stateOfOp(op *message.Message) state {
+	if _, marked := op.Property(propCheckRollback); marked {
+		return stateOldCheckRollback
+	}
+	return stateOldFinal
+}
+
+// pendingOps buffers the decided offsets of one opKind until they are written as an op record.
 type pendingOps struct {
 	text  []byte
 	since time.Time // when the oldest offset was added
 }
 
 // addOp buffers all offsets of a decided half message (the original and its copies) for the next op record.
-func (s *Service) addOp(queueID int32, offsets []int64) error {
+func (s *Service) addOp(kind opKind, offsets []int64) error {
 	limits := s.limits()
 	s.opsMu.Lock()
 	defer s.opsMu.Unlock()
-	p, exists := s.pending[queueID]
+	p, exists := s.pending[kind]
 	if !exists {
 		p = &pendingOps{since: s.clock.Now()}
-		s.pending[queueID] = p
+		s.pending[kind] = p
 	}
 	if len(p.text) > maxPendingOp {
 		s.opsDropped = true
@@ -66,8 +95,8 @@ func (s *Service) writeOps(all bool) (wait time.Duration, err error) {
 	limits := s.limits()
 	s.opsMu.Lock()
 	defer s.opsMu.Unlock()
-	for _, queueID := range slices.Sorted(maps.Keys(s.pending)) {
-		p := s.pending[queueID]
+	for _, kind := range slices.SortedFunc(maps.Keys(s.pending), opKind.compare) {
+		p := s.pending[kind]
 		due := p.since.Add(limits.OpEvery).Sub(s.clock.Now())
 		if !all && due > 0 && len(p.text) <= limits.OpMaxBytes {
 			wait = soonest(wait, due)
@@ -75,12 +104,12 @@ func (s *Service) writeOps(all bool) (wait time.Duration, err error) {
 		}
 		for len(p.text) > 0 {
 			n := recordLen(p.text, limits.OpMaxBytes)
-			if _, err := s.log.Put(s.opRecord(queueID, p.text[:n])); err != nil {
+			if _, err := s.log.Put(s.opRecord(kind, p.text[:n])); err != nil {
 				return limits.OpEvery, err
 			}
 			p.text = p.text[n:]
 		}
-		delete(s.pending, queueID)
+		delete(s.pending, kind)
 	}
 	return wait, nil
 }
@@ -104,12 +133,16 @@ func recordLen(text []byte, minBytes int) int {
 // opProps are the properties of an op record: its tag, and WAIT=true like Java's, although no flush is awaited.
 var opProps = string(message.AppendProperty(message.AppendProperty(nil, message.PropTags, opTag), message.PropWait, "true"))
 
-func (s *Service) opRecord(queueID int32, body []byte) *message.Message {
-	return &message.Message{
-		Topic: message.OpHalfTopic, QueueID: queueID, BornTimestampMs: s.clock.Now().UnixMilli(),
+func (s *Service) opRecord(kind opKind, body []byte) *message.Message {
+	op := &message.Message{
+		Topic: message.OpHalfTopic, QueueID: kind.queueID, BornTimestampMs: s.clock.Now().UnixMilli(),
 		BornHost: s.host, StoreHost: s.host, Body: body,
 		Properties: opProps,
 	}
+	if kind.checkRollback {
+		op.SetProperty(propCheckRollback, "true")
+	}
+	return op
 }
 
 // opReader reads the op queue of one half queue during a check round.

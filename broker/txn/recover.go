@@ -78,9 +78,9 @@ func (s *Service) recoverQueue(log commitScanner, queueID int32) (commits int, e
 		if half == nil || half.QueueID != queueID {
 			return
 		}
-		if offsets, first := s.claim(half); first {
+		if t := s.lookup(half); !t.state.final() {
 			commits++
-			failure = cmp.Or(failure, s.addOp(queueID, offsets))
+			failure = cmp.Or(failure, s.decide(t, stateCommitted))
 		}
 	})
 	if began > phyOffsets[0] {
@@ -138,12 +138,13 @@ func (s *Service) halfOf(phyOffset, halfPhyOffset int64) *message.Message {
 func (s *Service) decideCopies(phyOffsets []int64) error {
 	for _, phyOffset := range phyOffsets {
 		half, err := s.log.Message(phyOffset)
-		if err != nil || s.isDecided(half.QueueID, half.QueueOffset) || !s.originalDecided(half) {
+		if err != nil || s.isDecided(half.QueueID, half.QueueOffset) {
 			continue
 		}
-		offsets, _ := s.claim(half)
-		if err := s.addOp(half.QueueID, offsets); err != nil {
-			return err
+		if t := s.lookup(half); t.state.decided() {
+			if err := s.decide(t, t.state); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -153,5 +154,5 @@ func (s *Service) decideCopies(phyOffsets []int64) error {
 func (s *Service) isDecided(queueID int32, offset int64) bool {
 	s.decisions.mu.Lock()
 	defer s.decisions.mu.Unlock()
-	return s.decisions.has(queueID, offset)
+	return s.decisions.get(queueID, offset).decided()
 }

@@ -199,8 +199,28 @@ func (state transactions) CheckLocalTransaction(*primitive.MessageExt) primitive
 	return primitive.LocalTransactionState(state)
 }
 
+// earlyCommit is a transaction listener whose check commits while the local transaction runs, which then rolls back.
+type earlyCommit struct {
+	checked     <-chan struct{}
+	markChecked func()
+}
+
+func (l earlyCommit) ExecuteLocalTransaction(*primitive.Message) primitive.LocalTransactionState {
+	<-l.checked
+	return primitive.RollbackMessageState
+}
+
+func (l earlyCommit) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+	l.markChecked()
+	return primitive.CommitMessageState
+}
+
 func (s *scene) transactionProducer(state primitive.LocalTransactionState) rocketmq.TransactionProducer {
-	p, err := rocketmq.NewTransactionProducer(transactions(state), s.producerOptions()...)
+	return s.producerWith(transactions(state))
+}
+
+func (s *scene) producerWith(l primitive.TransactionListener) rocketmq.TransactionProducer {
+	p, err := rocketmq.NewTransactionProducer(l, s.producerOptions()...)
 	require.NoError(s.t, err)
 	require.NoError(s.t, p.Start())
 	s.t.Cleanup(func() { _ = p.Shutdown() })

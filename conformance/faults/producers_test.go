@@ -88,9 +88,15 @@ var producerFaults = []fault{
 		_, err := s.transactionProducer(primitive.CommitMessageState).SendMessageInTransaction(s.t.Context(), s.message())
 		require.Error(s.t, err)
 	}},
+	{name: "a check commits a transaction that then rolls back", want: "transactions-contradicted/TOPIC", level: critical, inject: func(s *scene) {
+		s.create("", "")
+		checked, markChecked := context.WithTimeout(s.t.Context(), patience)
+		defer markChecked()
+		_, err := s.producerWith(earlyCommit{checked.Done(), markChecked}).SendMessageInTransaction(s.t.Context(), s.message())
+		require.NoError(s.t, err)
+	}},
 	{name: "a producer exits with an open transaction", want: "producers-gone/broker-a", level: critical, inject: func(s *scene) {
-		// The finding ends with the last check, which a run of the doctor on the busy shared cluster can outlast.
-		s.alone(shortThresholds, "transactionCheckInterval=1000", "transactionTimeOut=500", "transactionCheckMax=1000")
+		s.alone(shortThresholds, "transactionCheckInterval=1000", "transactionTimeOut=500")
 		s.create("", "")
 		p := s.transactionProducer(primitive.UnknowState)
 		_, err := p.SendMessageInTransaction(s.t.Context(), s.message())

@@ -89,16 +89,26 @@ func (n *node) suspendChecks() (resume func()) {
 // offset in the half queue.
 func (n *node) half(body string, decision int32) int64 {
 	n.t.Helper()
-	s := n.send("Decided", 0, message.TranPrepared, pairs("TRAN_MSG", "true", "PGROUP", "deciders", "UNIQ_KEY", "id-"+body), body)
+	s := n.sendHalf(body)
+	if decision != protocol.TransactionUnknown {
+		n.endTransaction(s, decision, false)
+	}
+	return s.offset
+}
+
+func (n *node) sendHalf(body string) sent {
+	n.t.Helper()
+	return n.send("Decided", 0, message.TranPrepared, pairs("TRAN_MSG", "true", "PGROUP", "deciders", "UNIQ_KEY", "id-"+body), body)
+}
+
+func (n *node) endTransaction(s sent, decision int32, fromCheck bool) {
+	n.t.Helper()
 	_, phyOffset, err := message.ParseOffsetMsgID(s.id)
 	require.NoError(n.t, err)
-	if decision == protocol.TransactionUnknown {
-		return s.offset
-	}
 	n.mustCall(protocol.NewRequest(protocol.EndTransaction, &protocol.EndTransactionHeader{
 		ProducerGroup: "deciders", TranStateTableOffset: s.offset, CommitLogOffset: phyOffset, CommitOrRollback: decision, MsgID: s.id, Topic: "Decided",
+		FromTransactionCheck: fromCheck,
 	}))
-	return s.offset
 }
 
 // hasOpRecord reports whether the op half topic marks the half message at offset as resolved.
@@ -168,6 +178,11 @@ func TestTransactionsBothWays(t *testing.T) {
 	}
 	first := startWith(t, target.InProc, home, smallFiles)
 	require.NoError(t, first.CreateTopic("Decided", 1))
+	// Java must check neither of these.
+	overridden, late := first.sendHalf("commit over a check"), first.sendHalf("commit late")
+	first.endTransaction(overridden, protocol.TransactionRollback, true)
+	first.endTransaction(late, protocol.TransactionRollback, true)
+	first.endTransaction(overridden, protocol.TransactionCommit, false)
 	sendHalves(first, "1")
 	first.stop()
 	java := startWith(t, target.Java, home, keys)
@@ -178,6 +193,10 @@ func TestTransactionsBothWays(t *testing.T) {
 	java.stop()
 	last := startWith(t, target.Binary, home, keys)
 	resolve(last, "2")
-	require.Equal(t, []string{"commit at once 1", "commit when asked 1", "commit at once 2", "commit when asked 2"}, last.committedBodies())
+	last.endTransaction(overridden, protocol.TransactionCommit, false)
+	last.endTransaction(late, protocol.TransactionCommit, false)
+	last.eventually("the late commit", func() bool { return slices.Contains(last.committedBodies(), "commit late") })
+	require.Equal(t, []string{"commit over a check", "commit at once 1", "commit when asked 1", "commit at once 2", "commit when asked 2", "commit late"},
+		last.committedBodies())
 	last.stop()
 }

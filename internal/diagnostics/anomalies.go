@@ -30,7 +30,24 @@ const (
 	DelayNotMillis    = "delay-not-milliseconds"
 	DelayInBatch      = "delay-in-batch"
 	DelayFired        = "delay-already-fired" // the message has TIMER_OUT_MS, as one has that a consumer sends again
+
+	CommitOverCheck     = "commit-over-check"     // a check's response was a rollback, but a commit has delivered the message
+	RollbackAfterCommit = "rollback-after-commit" // the producer's own rollback came after the delivery
+	CommitAfterRollback = "commit-after-rollback" // a commit came after the producer's own rollback, and had no effect
 )
+
+// TransactionResult is the effect of one commit or rollback.
+type TransactionResult struct {
+	FromCheck bool // it is the response to a check
+	Applied   bool // it has changed the outcome of the transaction
+	// MustBeDurable marks a commit that no check would repeat if a failure lost it.
+	MustBeDurable bool
+	Contradiction string // the cause of the anomaly, if it contradicts an earlier outcome
+
+	// Undone is the cause of a discard that no longer applies. Unless UndoneSinceStart is set, this Broker may have no record of it.
+	Undone           string
+	UndoneSinceStart bool
+}
 
 // Expire drops the entries whose most recent event precedes a time.
 func (t *Discards) Expire(before time.Time) {

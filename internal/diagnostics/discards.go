@@ -101,8 +101,8 @@ type discardEntry struct {
 	Discard
 	places              []Place
 	first, last, logged time.Time
-	restored            int64 // the part of Count that an earlier Broker has recorded, less what Rewind has removed
-	undone              bool  // Rewind has removed all its messages
+	restored            int64 // the part of Count that an earlier Broker has recorded, less what Rewind and Withdraw have removed
+	undone              bool  // Rewind or Withdraw has removed all its messages
 }
 
 // Discards counts discarded messages by topic, consumer group and cause. The zero value is ready to use.
@@ -226,6 +226,26 @@ func (t *Discards) Rewind(topic, group string, queueID int32, offset int64) (fou
 		e.places = kept
 	}
 	return found
+}
+
+// Withdraw removes one message from the discards that concern every group, and reports whether it did. An entry locates only
+// its most recent messages, so counted says that the caller knows it to include this one.
+func (t *Discards) Withdraw(topic, cause, messageID string, counted bool) (found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entries[discardKey{topic: topic, cause: cause}]
+	if e == nil || e.Count == 0 {
+		return false
+	}
+	if i := slices.Index(e.places, Place{MessageID: firstLine(messageID)}); i >= 0 {
+		e.places = slices.Delete(e.places, i, i+1)
+	} else if !counted {
+		return false
+	}
+	e.Count--
+	e.restored--
+	e.undone = e.Count == 0
+	return true
 }
 
 // firstLine returns a bounded copy of the first line of a text.

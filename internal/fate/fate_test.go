@@ -427,7 +427,8 @@ func TestHalfDelayedAndScheduledMessagesAreFollowed(t *testing.T) {
 		s.failing = "orders"
 		s.expect(committed.MsgID, "unknown?", "committed or rolled back")
 		s.failing = ""
-		time.Sleep(11 * time.Second)
+		s.joinSilentProducer()
+		time.Sleep(18 * time.Second)
 		s.expect(open.MsgID, "discarded", "after 2 checks.*transactionCheckMax=2")
 	})
 }
@@ -512,6 +513,7 @@ func TestDoctorExplainsRealDiscardsOnTwoBrokers(t *testing.T) {
 		_, err := s.Store(otherAddr, protocol.SendHeader{ProducerGroup: "shop", Topic: "orders", Properties: "UNIQ_KEY\x01ONB\x02"}, []byte("body"))
 		require.NoError(t, err)
 		before, open := s.send(""), s.send("TRAN_MSG=true;PGROUP=shop;")
+		s.joinSilentProducer()
 
 		// A new consumer starts at the latest offset of a, and then an operator skips the backlog of b.
 		consumer := s.join("one", protocol.Clustering, "orders", "*", 0)

@@ -97,6 +97,34 @@ func TestDoctorNamesRedeliveriesAndTheirCause(t *testing.T) {
 	}
 }
 
+// joinSilentProducer connects a producer of the group shop that responds to no transaction check.
+func (s *shop) joinSilentProducer() {
+	s.callAs(s.connect(remoting.NewMux(zerolog.Nop())), protocol.HeartBeat, "", `{"clientID":"p","producerDataSet":[{"groupName":"shop"}]}`)
+}
+
+func TestDoctorReportsContradictingTransactionOutcomes(t *testing.T) {
+	const commit, rollback = protocol.TransactionCommit, protocol.TransactionRollback
+	for want, c := range map[string]struct {
+		first, second int32
+		checkFirst    bool
+	}{
+		"Observations:.*1 transaction was committed and delivered although a check got a rollback": {rollback, commit, true},
+		"CRITICAL +orders: 1 message was delivered although the producer rolled":                   {commit, rollback, true},
+		"CRITICAL +orders: 1 commit had no effect":                                                 {rollback, commit, false},
+	} {
+		withShop(t, nil, func(s *shop) {
+			half := s.send("TRAN_MSG=true;PGROUP=shop;")
+			h := protocol.EndTransactionHeader{ProducerGroup: "shop", TranStateTableOffset: half.QueueOffset, CommitLogOffset: half.phyOffset}
+			h.CommitOrRollback, h.FromTransactionCheck = c.first, c.checkFirst
+			s.call(ask.Request(protocol.EndTransaction, h))
+			h.CommitOrRollback, h.FromTransactionCheck = c.second, !c.checkFirst
+			s.call(ask.Request(protocol.EndTransaction, h))
+			s.join("one", protocol.Clustering, "orders", "*", 0)
+			require.NotContains(t, s.prints("doctor billing", want+".*"+half.id), "rolled back after a check")
+		})
+	}
+}
+
 func TestDoctorSaysHowTransactionsEnd(t *testing.T) {
 	const unknown, silent = 0, -1
 	for want, c := range map[string]struct{ local, check, commits int32 }{

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// transactions.go: counts the recent outcomes of transactions and of their checks, by topic and producer group.
+// transactions.go: counts the recent outcomes of transactions and of their checks, by topic and producer group, and reports
+// outcomes that contradict each other.
 
 package diagnosis
 
@@ -83,27 +84,73 @@ func (t *Transactions) Checked(now time.Time, half *message.Message, online bool
 	})
 }
 
-// Ended records the outcome in a producer's END_TRANSACTION. failed means that its listener has thrown an exception.
-func (t *Transactions) Ended(now time.Time, half *message.Message, h *protocol.EndTransactionHeader, failed bool) {
+// NotDelivered corrects Checked for a request that has reached none of the registered producers.
+func (t *Transactions) NotDelivered(now time.Time, half *message.Message) {
+	t.update(now, half, func(o *outcomes) {
+		o.stopAwaiting()
+		o.current.CheckNoProducer++
+	})
+}
+
+func (o *outcomes) stopAwaiting() {
+	decrementFirst(&o.awaited, &o.current.CheckUnanswered, &o.previous.CheckUnanswered)
+}
+
+// decrementFirst decrements the first count that is positive.
+func decrementFirst(counts ...*int64) {
+	for _, count := range counts {
+		if *count > 0 {
+			*count--
+			return
+		}
+	}
+}
+
+var contradictionLogs = map[string]string{
+	diagnostics.CommitOverCheck:     "a transaction was committed although a check got a rollback; the message is delivered",
+	diagnostics.RollbackAfterCommit: "a producer rolled back a transaction that was already committed; the message is delivered",
+	diagnostics.CommitAfterRollback: "a transaction was committed after its producer had rolled it back; the message is not delivered",
+}
+
+// TransactionEnded records the outcome in a producer's END_TRANSACTION. failed means that its listener has thrown an exception.
+func (r *Recorder) TransactionEnded(half *message.Message, outcome int32, result diagnostics.TransactionResult, failed bool) {
+	now := r.deps.Clock.Now()
+	r.Transactions.ended(now, half, outcome, result, failed)
+	topic, _ := half.Property(message.PropRealTopic)
+	if result.Undone != "" && r.discards.Withdraw(topic, result.Undone, half.UniqKey(), result.UndoneSinceStart) {
+		r.discards.file.Changed()
+	}
+	if result.Contradiction == "" {
+		return
+	}
+	anomaly := diagnostics.Discard{Topic: topic, Cause: result.Contradiction, Client: half.BornHost.String(), Count: 1}
+	if r.anomalies.Add(now, anomaly, diagnostics.Place{MessageID: half.UniqKey()}) {
+		group, _ := half.Property(message.PropProducerGroup)
+		r.discards.log.Warn().Str("topic", topic).Str("group", group).Str("client", anomaly.Client).Str("uniqKey", half.UniqKey()).
+			Msg(contradictionLogs[result.Contradiction])
+	}
+}
+
+// ended counts each transaction once, with the outcome that is in effect.
+func (t *Transactions) ended(now time.Time, half *message.Message, outcome int32, result diagnostics.TransactionResult, failed bool) {
 	t.update(now, half, func(o *outcomes) {
 		c := &o.current
 		committed, rolledBack, unknown := &c.Committed, &c.RolledBack, new(int64)
-		if h.FromTransactionCheck {
+		if result.FromCheck {
 			committed, rolledBack, unknown = &c.CheckCommitted, &c.CheckRolledBack, &c.CheckUnknown
-			for _, open := range []*int64{&o.awaited, &c.CheckUnanswered, &o.previous.CheckUnanswered} {
-				if *open > 0 {
-					*open--
-					break
-				}
-			}
+			o.stopAwaiting()
 		}
-		switch h.CommitOrRollback {
-		case protocol.TransactionCommit:
-			*committed++
-		case protocol.TransactionRollback:
-			*rolledBack++
-		default:
+		switch {
+		case outcome != protocol.TransactionCommit && outcome != protocol.TransactionRollback:
 			*unknown++
+		case !result.Applied:
+		case outcome == protocol.TransactionCommit:
+			*committed++
+		default:
+			*rolledBack++
+		}
+		if result.Undone == diagnostics.CauseRolledBack && result.UndoneSinceStart {
+			decrementFirst(&c.CheckRolledBack, &o.previous.CheckRolledBack)
 		}
 		if failed {
 			c.ListenerFailures++
