@@ -63,7 +63,7 @@ func (r *reviewer) note(lines []say.Phrase) {
 
 func (r *reviewer) reviewAnomalies() {
 	r.reviewTransactions()
-	var again, mistimed, ignored, notes []say.Phrase
+	var again, mistimed, ignored, overridden, notes []say.Phrase
 	for _, a := range r.sumByCause(anomaliesOf) {
 		if g := r.groups[a.Group]; !r.concerns(a.Group, a.Topic) || a.Group != "" && (g == nil || r.RouteTo(g) != "") {
 			continue
@@ -91,6 +91,10 @@ func (r *reviewer) reviewAnomalies() {
 		} else if a.Cause == diagnostics.IgnoredFilter {
 			line = say.T("{1} gets all messages of {2}, because its filter is invalid: {3}.", a.Group, a.Topic, a.Remark)
 			to = &ignored
+		} else if a.Cause == diagnostics.CommitOverCheck {
+			line, to = describeCommitsOverChecks(a), &overridden
+		} else if a.Cause == diagnostics.RollbackAfterCommit || a.Cause == diagnostics.CommitAfterRollback {
+			continue // transactionsContradicted reports them
 		} else {
 			line = say.T("{1}: {2}", a.Topic, say.T("{1} ({2})", a.Cause, a.Count))
 		}
@@ -110,5 +114,6 @@ func (r *reviewer) reviewAnomalies() {
 	r.observe(say.T("messages were delivered again"), again...)
 	r.observe(say.T("messages do not get the requested delay"), mistimed...)
 	r.observe(say.T("client settings have no effect"), ignored...)
+	r.observe(say.T("transaction checks roll back transactions that commit"), overridden...)
 	r.note(notes)
 }
