@@ -46,14 +46,14 @@ type Audit struct {
 
 	mu         sync.Mutex
 	since      time.Time // start of the current one-minute period for limiting audit log lines
-	logged     map[failure]bool
+	logged     map[failureKey]bool
 	lines      map[netip.Addr]int
 	repeated   int
 	suppressed int
 }
 
-// failure identifies a rejection. Identical failures are logged once per period.
-type failure struct {
+// failureKey identifies a rejection. Identical failures are logged once per period.
+type failureKey struct {
 	from                  netip.Addr
 	user, request, reason string
 }
@@ -117,8 +117,8 @@ func (a *Audit) Refuse(attempt Attempt, err error) error {
 }
 
 // record counts a failure and reports whether it should be logged.
-func (a *Audit) record(attempt Attempt, reason string) (f failure, isNew bool) {
-	f = failure{addrOf(attempt.From), clip(attempt.User, maxNameBytes), attempt.Request, clip(reason, maxTextBytes)}
+func (a *Audit) record(attempt Attempt, reason string) (f failureKey, isNew bool) {
+	f = failureKey{addrOf(attempt.From), clip(attempt.User, maxNameBytes), attempt.Request, clip(reason, maxTextBytes)}
 	a.endPeriod()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,7 +141,7 @@ func (a *Audit) endPeriod() {
 	since, repeated, suppressed := a.since, a.repeated, a.suppressed
 	over := now.Sub(since) >= auditPeriod
 	if over {
-		a.since, a.logged, a.lines, a.repeated, a.suppressed = now, map[failure]bool{}, map[netip.Addr]int{}, 0, 0
+		a.since, a.logged, a.lines, a.repeated, a.suppressed = now, map[failureKey]bool{}, map[netip.Addr]int{}, 0, 0
 	}
 	a.mu.Unlock()
 	if over && repeated+suppressed > 0 {

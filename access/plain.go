@@ -15,6 +15,7 @@ import (
 
 	"rocketd/access/plain"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -111,7 +112,7 @@ func (g *Guard) checkPlain(ctx context.Context, c *remoting.Call) error {
 	if detailed, ok := errors.AsType[*detailedError](err); ok {
 		reason = detailed.reason
 	}
-	var response error = protocol.Errorf(protocol.SystemError, "org.apache.rocketmq.acl.common.AclException: %s", text)
+	response := failure.Denied.Errorf(protocol.SystemError, "org.apache.rocketmq.acl.common.AclException: %s", text)
 	if denial := diagnostics.DenialOf(err); denial != nil {
 		response = diagnostics.Deny(response, *denial)
 	}

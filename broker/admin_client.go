@@ -16,6 +16,7 @@ import (
 
 	"rocketd/broker/internal/position"
 	"rocketd/broker/session"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -24,7 +25,7 @@ import (
 func (b *Broker) producerConnection(_ context.Context, c *remoting.Call, h *protocol.ProducerConnectionHeader) (*protocol.Empty, error) {
 	clients := b.clients.Producers.Channels(h.ProducerGroup)
 	if len(clients) == 0 {
-		return nil, protocol.Errorf(protocol.SystemError, "the producer group[%s] not exist", h.ProducerGroup)
+		return nil, failure.NotFound.Errorf(protocol.SystemError, "the producer group[%s] not exist", h.ProducerGroup)
 	}
 	return nil, c.SetJSONBody(protocol.ProducerConnection{ConnectionSet: connectionsOf(clients)})
 }

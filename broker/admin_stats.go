@@ -19,6 +19,7 @@ import (
 
 	"rocketd/broker/stats"
 	"rocketd/compat"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -40,7 +41,7 @@ func (b *Broker) brokerRuntimeInfo(_ context.Context, c *remoting.Call, _ *proto
 func (b *Broker) viewStats(_ context.Context, c *remoting.Call, h *protocol.ViewStatsHeader) (*protocol.Empty, error) {
 	view, ok := b.stats.View(h.StatsName, h.StatsKey)
 	if !ok || strings.HasPrefix(h.StatsName, "BROKER_") && h.StatsKey != b.cfg.Load().BrokerClusterName {
-		return nil, protocol.Errorf(protocol.SystemError, "The stats <%s> <%s> not exist", h.StatsName, h.StatsKey)
+		return nil, failure.NotFound.Errorf(protocol.SystemError, "The stats <%s> <%s> not exist", h.StatsName, h.StatsKey)
 	}
 	return nil, c.SetJSONBody(protocol.StatsData{
 		StatsDay: protocol.StatsItem(view.Of(stats.Day)), StatsHour: protocol.StatsItem(view.Of(stats.Hour)), StatsMinute: protocol.StatsItem(view.Of(stats.Minute)),

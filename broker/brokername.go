@@ -14,8 +14,8 @@ import (
 
 	"rocketd/broker/internal/clients"
 	"rocketd/internal/attribute"
+	"rocketd/internal/failure"
 	"rocketd/internal/queuemap"
-	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -42,10 +42,7 @@ func (b *Broker) checkBrokerName(c *remoting.Call, name string) error {
 		b.log.Warn().Str("bname", name).Str("client", c.RemoteAddr()).
 			Msg("rejecting requests that name another Broker; if clients do not recover within a minute, check that each Broker advertises its own address")
 	}
-	if req := c.Request(); req.Code == protocol.QueryConsumerOffset && rpc.FromJava4(req) {
-		req.Flag |= protocol.FlagOneway // without a response, the client repeats the query
-	}
-	return protocol.Errorf(protocol.SystemError, "the request is for broker %s, but this is %s: the client's topic route is outdated", name, own)
+	return failure.OtherBroker.Errorf(protocol.SystemError, "the request is for broker %s, but this is %s: the client's topic route is outdated", name, own)
 }
 
 // checkSendBrokerName applies checkBrokerName only to a Proxy's sends to ordered, FIFO and lite topics. Consumers find an

@@ -62,12 +62,13 @@ func TestARollbackForAnotherBrokerEndsNoOtherTransaction(t *testing.T) {
 	b.mustCall(protocol.EndTransaction, fields+"commitOrRollback=8 msgId=here", "")
 }
 
-func TestAJava4ClientGetsNoResponseToAnOffsetQueryForAnotherBroker(t *testing.T) {
+func TestAJava4ClientGetsNoOffsetFromAnotherBroker(t *testing.T) {
 	w := dial(t, newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), nil), "10911")
 	const query = "consumerGroup=G topic=T queueId=0 bname=broker-b"
 	req := remotingtest.Request(protocol.QueryConsumerOffset, query, "")
 	req.Language, req.Version, req.Opaque = protocol.LangJava, 409, -1 // 4.9.8
 	w.WriteFrame(req)
-	// Offset queries are served in order, and call requires that the next response is its own.
-	require.Equal(t, protocol.SystemError, w.call(protocol.QueryConsumerOffset, query, "").Code)
+	resp := w.ReadFrame()
+	require.Equal(t, protocol.Success, resp.Code, "it would take an error for a missing offset")
+	require.Empty(t, resp.Fields)
 }

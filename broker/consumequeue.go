@@ -14,6 +14,7 @@ import (
 	"rocketd/broker/filter"
 	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -29,7 +30,7 @@ func (b *Broker) consumeQueue(_ context.Context, c *remoting.Call, h *protocol.C
 	first, _, _ := b.store.QueueRangeWithUnconfirmed(h.Topic, h.QueueID) // archived messages have no entries, and expired ones do
 	_, end, ok := b.store.QueueRange(h.Topic, h.QueueID)
 	if !ok {
-		return nil, protocol.Errorf(protocol.SystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
+		return nil, failure.NotFound.Errorf(protocol.SystemError, "%d@%s is not exist!", h.QueueID, h.Topic)
 	}
 	if h.Index < first || h.Index >= end {
 		c.SetStatus(protocol.Success, fmt.Sprintf("Index %d of %d@%s is not exist!", h.Index, h.QueueID, h.Topic))

@@ -11,6 +11,7 @@ import (
 	"rocketd/broker/internal/diagnosis"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/internal/version"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -95,6 +96,7 @@ func (m *Member) Rejections() *diagnostics.Recorder { return m.deps.rejections }
 // is empty for a send. denied is true for an ACL rejection and false for an invalid request.
 func (b *Broker) RecordRejection(topic, group string, denied bool, reason string) {
 	e := diagnostics.Event{Kind: diagnostics.RejectedSend, Cause: diagnostics.CauseInvalid, Topic: topic, Group: group, Reason: reason, Admitted: !denied}
+	e.Failure = failure.OfRemark(reason)
 	if denied {
 		e.Cause = diagnostics.CauseACL
 	}

@@ -10,9 +10,11 @@ import (
 	"fmt"
 
 	"rocketd/internal/archive"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/store"
+	"rocketd/vfs"
 )
 
 // faq is the link to the FAQ that Java appends to common error messages.
@@ -35,6 +37,26 @@ func responseCode(err error) int32 {
 	return protocol.SystemError
 }
 
+// storeCause returns the cause of a store error.
+func storeCause(err error) failure.Cause {
+	switch {
+	case errors.Is(err, store.ErrDiskFull), vfs.Full(err):
+		return failure.DiskFull
+	case errors.Is(err, store.ErrUnconfirmed):
+		return failure.Replicas
+	}
+	return failure.Unspecified
+}
+
+// missingMessage is the error for a commit log offset without a message. remark is the text before the offset.
+func (b *Broker) missingMessage(req *protocol.Command, remark string, phyOffset int64) error {
+	cause := failure.NotFound
+	if req.Code == protocol.ConsumerSendMsgBack && phyOffset >= 0 && phyOffset < b.store.Marks().Min {
+		cause = failure.Deleted
+	}
+	return cause.Errorf(protocol.SystemError, "%s%d", remark, phyOffset)
+}
+
 // putError counts a failed write to the store and returns the error for the client.
 func (b *Broker) putError(err error) error {
 	if errors.Is(err, archive.ErrUnavailable) { // a pop has failed before its write
@@ -52,15 +74,15 @@ func (b *Broker) putError(err error) error {
 	case protocol.SystemBusy:
 		return protocol.Errorf(code, "[PC_SYNCHRONIZED]broker busy, start flow control for a while")
 	case protocol.ServiceNotAvailable:
-		return protocol.Errorf(code, "service not available now. It may be caused by one of the following reasons: "+
+		return storeCause(err).Errorf(code, "service not available now. It may be caused by one of the following reasons: "+
 			"the broker's disk is full [%s], messages are put to the slave, message store has been shut down, etc. The cause: %s", b.diskUtil(), err)
 	}
-	return err
+	return storeCause(err).Wrap(err)
 }
 
 // illegalMessage is the error for a message that is too large or malformed.
 func (b *Broker) illegalMessage() error {
-	return protocol.Errorf(protocol.MessageIllegal, "the message is illegal, maybe msg body or properties length not matched. "+
+	return failure.TooLarge.Errorf(protocol.MessageIllegal, "the message is illegal, maybe msg body or properties length not matched. "+
 		"msg body length limit %dB, msg properties length limit 32KB.", b.cfg.Load().MaxMessageSize)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"rocketd/broker/filter"
 	"rocketd/broker/meta"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -93,8 +94,8 @@ func (b *Broker) checkExpression(sub *protocol.SubscriptionData) error {
 	return nil
 }
 
-func expressionsDisabled(sub *protocol.SubscriptionData) *protocol.Error {
-	return protocol.Errorf(protocol.SystemError, "The broker does not support consumer to filter message by %s", sub.ExpressionType)
+func expressionsDisabled(sub *protocol.SubscriptionData) error {
+	return failure.FilterDisabled.Errorf(protocol.SystemError, "The broker does not support consumer to filter message by %s", sub.ExpressionType)
 }
 
 const enableExpressionsHint = "enablePropertyFilter=true allows expressions"

@@ -37,7 +37,7 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 		return nil, err
 	}
 	strict := req.SetZeroIfNotFound != nil && !*req.SetZeroIfNotFound
-	if err := b.replication.CheckStartOffsets(); err != nil && rpc.RepeatsOffsetQuery(c.Request()) && (!strict || b.isGroupMember(c, req.ConsumerGroup)) {
+	if err := b.replication.CheckStartOffsets(); err != nil && clientrelay.RepeatsOffsetQuery(c.Request()) && (!strict || b.isGroupMember(c, req.ConsumerGroup)) {
 		return nil, err
 	}
 	if offset, ok := b.offsets.Query(req.ConsumerGroup, req.Topic, req.QueueID); ok && offset >= 0 {

@@ -161,7 +161,7 @@ func (b *Broker) storedMessage(field string, oneOf protocol.Actions, parseOffset
 			m, err = b.verifiedMessage(phyOffset) // from the archive, which has no forged records
 		}
 		if errors.Is(err, store.ErrNotFound) {
-			return nil, protocol.Errorf(protocol.SystemError, noRecord+"%d", phyOffset)
+			return nil, b.missingMessage(c.Request(), noRecord, phyOffset)
 		}
 		if err != nil {
 			return nil, b.readError(err)

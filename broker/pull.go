@@ -24,6 +24,8 @@ import (
 	"rocketd/broker/longpoll"
 	"rocketd/broker/meta"
 	"rocketd/broker/session"
+	"rocketd/internal/clientrelay"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -123,9 +125,11 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		return nil, err
 	}
 	if cfg.RejectPullConsumerEnable && b.rejectsPullConsumer(c, h.ConsumerGroup) {
-		return nil, b.rejectPull(h, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist, or the pull consumer is rejected by server.%s", faq),
+		return nil, b.rejectPull(h, failure.PullDisabled.Errorf(protocol.SubscriptionNotExist,
+			"the consumer's group info not exist, or the pull consumer is rejected by server.%s", faq),
 			"rejectPullConsumerEnable=false allows pull consumers")
 	}
+	resolvePullOffset(b.offsets, c.Request(), h)
 	request := h
 	if name := queueName(h.Topic, h.LiteTopic); name != h.Topic { // the checks above apply to the parent topic
 		lite := *h
@@ -187,6 +191,18 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	}
 	c.SetStatus(code, status.String())
 	return result, nil
+}
+
+// resolvePullOffset gives a pull that follows a failed offset query the result of that query.
+func resolvePullOffset(offsets *meta.Offsets, req *protocol.Command, h *protocol.PullHeader) {
+	if !clientrelay.PullsWithoutOffset(req, h.QueueOffset) {
+		return
+	}
+	if committed, ok := offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok && committed >= 0 {
+		h.QueueOffset = committed
+	} else if start, ok := offsets.Beginning(h.ConsumerGroup, h.Topic, h.QueueID); ok {
+		h.QueueOffset = start
+	}
 }
 
 // pullStatus treats a queue that is configured but not created yet as empty, as Java does.
@@ -275,10 +291,19 @@ func (b *Broker) park(c *remoting.Call, cfg *Config, h *protocol.PullHeader, mat
 	return true
 }
 
+var forbiddenTypes = map[failure.Cause]int32{
+	failure.BrokerPermission:  protocol.ForbiddenBroker,
+	failure.LitePullDisabled:  protocol.ForbiddenBroker,
+	failure.ConsumeDisabled:   protocol.ForbiddenGroup,
+	failure.TopicPermission:   protocol.ForbiddenTopic,
+	failure.BroadcastDisabled: protocol.ForbiddenBroadcast,
+	failure.ReadForbidden:     protocol.ForbiddenSubscription,
+}
+
 // forbidden returns a NoPermission error and sets forbiddenType in the response.
-func forbidden(c *remoting.Call, rule int32, format string, args ...any) *protocol.Error {
-	c.SetField("forbiddenType", decimal(int64(rule)))
-	return protocol.Errorf(protocol.NoPermission, format, args...)
+func forbidden(c *remoting.Call, setting failure.Cause, format string, args ...any) error {
+	c.SetField("forbiddenType", decimal(int64(forbiddenTypes[setting])))
+	return setting.Errorf(protocol.NoPermission, format, args...)
 }
 
 // checkPull validates a pull. The checks are in Java's order.
@@ -287,24 +312,28 @@ func (b *Broker) checkPull(c *remoting.Call, cfg *Config, h *protocol.PullHeader
 		return nil, nil, err
 	}
 	if cfg.BrokerPermission&protocol.PermRead == 0 {
-		return nil, nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenBroker, "the broker[%s] pulling message is forbidden", cfg.BrokerIP1), "brokerPermission=6 allows them")
+		return nil, nil, b.rejectPull(h, forbidden(c, failure.BrokerPermission, "the broker[%s] pulling message is forbidden", cfg.BrokerIP1),
+			"brokerPermission=6 allows them")
 	}
 	if c.Request().Code == protocol.LitePullMessage && !cfg.LitePullMessageEnable {
-		return nil, nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenBroker, "the broker[%s] for lite pull consumer is forbidden", cfg.BrokerIP1), "litePullMessageEnable=true allows them")
+		return nil, nil, b.rejectPull(h, forbidden(c, failure.LitePullDisabled, "the broker[%s] for lite pull consumer is forbidden", cfg.BrokerIP1),
+			"litePullMessageEnable=true allows them")
 	}
 	group, ok := b.clients.FindGroup(h.ConsumerGroup)
 	if !ok {
 		return nil, nil, b.rejectPull(h, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group [%s] does not exist, %s", h.ConsumerGroup, faq), "mqadmin updateSubGroup creates the group")
 	}
 	if !group.ConsumeEnable {
-		return nil, nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenGroup, "subscription group no permission, %s", h.ConsumerGroup), "mqadmin updateSubGroup --keep -s true lets the group consume")
+		return nil, nil, b.rejectPull(h, forbidden(c, failure.ConsumeDisabled, "subscription group no permission, %s", h.ConsumerGroup),
+			"mqadmin updateSubGroup --keep -s true lets the group consume")
 	}
 	topic, ok := b.topics.Get(h.Topic)
 	if !ok {
 		return nil, nil, rpc.TopicNotExist(h.Topic)
 	}
 	if topic.Perm&protocol.PermRead == 0 {
-		return nil, nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenTopic, "the topic[%s] pulling message is forbidden", h.Topic), "mqadmin updateTopicPerm -p 6 makes the topic readable")
+		return nil, nil, b.rejectPull(h, forbidden(c, failure.TopicPermission, "the topic[%s] pulling message is forbidden", h.Topic),
+			"mqadmin updateTopicPerm -p 6 makes the topic readable")
 	}
 	if h.QueueID < 0 || h.QueueID >= topic.ReadQueueNums {
 		return nil, nil, rpc.IllegalQueueID(protocol.InvalidParameter, c.RemoteAddr(), topic, h.QueueID)
@@ -357,13 +386,14 @@ var subscribeAll = protocol.SubscriptionData{SubString: protocol.SubscribeAll, E
 func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protocol.PullHeader, group *protocol.GroupConfig) (*protocol.SubscriptionData, error) {
 	members, ok := b.clients.Consumers.Group(h.ConsumerGroup)
 	if !ok && !b.servesBeforeHeartbeat(c, h, group) || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
-		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
+		return nil, failure.NoHeartbeat.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
 	}
 	if ok && !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {
-		return nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenBroadcast, "the consumer group[%s] can not consume by broadcast way", h.ConsumerGroup), "mqadmin updateSubGroup --keep -d true allows it")
+		return nil, b.rejectPull(h, forbidden(c, failure.BroadcastDisabled, "the consumer group[%s] can not consume by broadcast way", h.ConsumerGroup),
+			"mqadmin updateSubGroup --keep -d true allows it")
 	}
 	if b.groups.ForbiddenTable()[h.ConsumerGroup][h.Topic]&protocol.PermRead != 0 {
-		return nil, b.rejectPull(h, forbidden(c, protocol.ForbiddenSubscription, "the consumer group[%s] is forbidden for topic[%s]", h.ConsumerGroup, h.Topic),
+		return nil, b.rejectPull(h, forbidden(c, failure.ReadForbidden, "the consumer group[%s] is forbidden for topic[%s]", h.ConsumerGroup, h.Topic),
 			"allow it again with updateAndGetGroupReadForbidden of the Java admin API")
 	}
 	if cfg.holds(group) && !message.IsRetryTopic(h.Topic) {
@@ -374,13 +404,13 @@ func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protoco
 	}
 	sub, ok := members.Subscription(h.Topic)
 	if !ok {
-		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's subscription not exist%s", faq)
+		return nil, failure.OtherSubscription.Errorf(protocol.SubscriptionNotExist, "the consumer's subscription not exist%s", faq)
 	}
 	if sub.SubVersion < h.SubVersion {
 		if filter.IsTag(h.ExpressionType) {
 			return &subscribeAll, nil // the next heartbeat may take 30 s, and clients filter by tag again anyway
 		}
-		return nil, protocol.Errorf(protocol.SubscriptionNotLatest, "the consumer's subscription not latest")
+		return nil, failure.OtherSubscription.Errorf(protocol.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return sub, nil
 }

@@ -43,7 +43,7 @@ func TestEveryParkedPullGetsOneResponse(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := rapid.SliceOfN(rapid.Custom(drawPollStep), 20, 200).Draw(rt, "steps")
-		if broken := inVirtualTime(t, func(t *testing.T, v *failure) {
+		if broken := inVirtualTime(t, func(t *testing.T, v *assertionFailure) {
 			p := newPolls(t, v)
 			defer p.close()
 			for _, s := range steps {
@@ -57,15 +57,15 @@ func TestEveryParkedPullGetsOneResponse(t *testing.T) {
 	})
 }
 
-// failure collects the failure of a check in virtual time, because rapid's own panics cannot leave the synctest bubble.
-type failure struct{ text string }
+// assertionFailure collects the failure of a check in virtual time, because rapid's own panics cannot leave the synctest bubble.
+type assertionFailure struct{ text string }
 
-func (v *failure) Errorf(format string, args ...any) { v.text += fmt.Sprintf(format, args...) }
-func (v *failure) FailNow()                          { panic(v) }
+func (v *assertionFailure) Errorf(format string, args ...any) { v.text += fmt.Sprintf(format, args...) }
+func (v *assertionFailure) FailNow()                          { panic(v) }
 
 // inVirtualTime runs check in a synctest bubble and returns its failure message, if any.
-func inVirtualTime(t *testing.T, check func(t *testing.T, v *failure)) string {
-	v := new(failure)
+func inVirtualTime(t *testing.T, check func(t *testing.T, v *assertionFailure)) string {
+	v := new(assertionFailure)
 	synctest.Test(t, func(t *testing.T) {
 		defer func() {
 			if panicked := recover(); panicked != nil && panicked != v {
@@ -140,7 +140,7 @@ var pollActions = map[string]func(p *polls, s pollStep){
 
 // polls is the model of the long-polling clients.
 type polls struct {
-	v        *failure
+	v        *assertionFailure
 	b        *liveBroker
 	producer *remoting.Client
 	tags     [pollQueues][]string // of the messages, by queue and offset
@@ -177,7 +177,7 @@ type pollConn struct {
 	opaque    int32
 }
 
-func newPolls(t *testing.T, v *failure) *polls {
+func newPolls(t *testing.T, v *assertionFailure) *polls {
 	p := &polls{v: v, b: newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), func(c *Config) { c.MaxIdleSeconds = 3600 })}
 	p.producer = remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), p.b.network.Dial)
 	require.NoError(v, p.b.topics.Put(protocol.NewTopicConfig("T", pollQueues, pollQueues, protocol.PermRead|protocol.PermWrite)))

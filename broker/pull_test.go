@@ -94,10 +94,10 @@ func TestPullRejections(t *testing.T) {
 		{"subscribed", pull, pullFields("T", 0, "sysFlag=0 consumerGroup=HB"), "", 0, "FOUND"},
 	})
 	resp := b.call(pull, pullFields("WO", 0, ""), "")
-	requireFields(t, resp, "forbiddenType=3")
+	requireFields(t, resp, "forbiddenType=3 rocketdCause=perm")
 
 	closed := newBareBroker(t, func(c *Config) { c.BrokerPermission, c.LitePullMessageEnable = protocol.PermWrite, false })
-	requireFields(t, closed.call(pull, pullFields("T", 0, ""), ""), "forbiddenType=1")
+	requireFields(t, closed.call(pull, pullFields("T", 0, ""), ""), "forbiddenType=1 rocketdCause=brokerPermission")
 	require.Equal(t, "the broker[127.0.0.1] pulling message is forbidden", closed.call(pull, pullFields("T", 0, ""), "").Remark)
 	lite := newBareBroker(t, func(c *Config) { c.LitePullMessageEnable = false })
 	require.Equal(t, "the broker[127.0.0.1] for lite pull consumer is forbidden", lite.call(protocol.LitePullMessage, pullFields("T", 0, ""), "").Remark)

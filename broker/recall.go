@@ -16,6 +16,7 @@ import (
 
 	"rocketd/broker/stats"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -62,7 +63,7 @@ func (b *Broker) checkRecall(cfg *Config, h *protocol.RecallMessageHeader) (hand
 	}
 	switch {
 	case !cfg.RecallMessageEnable:
-		return reject(protocol.NoPermission, "operation is forbidden")
+		return handle, failure.RecallDisabled.Errorf(protocol.NoPermission, "recall failed, operation is forbidden")
 	case !b.replication.AcceptsWrites():
 		return reject(protocol.SlaveNotAvailable, "broker service not available")
 	case b.nowMs() < cfg.StartAcceptSendRequestTimeMs, cfg.BrokerPermission&protocol.PermWrite == 0 && !cfg.AllowRecallWhenBrokerNotWriteable:

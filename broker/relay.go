@@ -19,6 +19,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/archive"
 	"rocketd/internal/clientrelay"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -65,7 +66,7 @@ func (b *Broker) consumeDirectly(ctx context.Context, c *remoting.Call, h *proto
 func (b *Broker) relay(ctx context.Context, c *remoting.Call, group, clientID string, fields []protocol.Field, body []byte) error {
 	client, ok := b.clients.Consumers.Find(group, clientID)
 	if !ok {
-		return protocol.Errorf(protocol.SystemError, "The Consumer <%s> <%s> not online", group, clientID)
+		return failure.NotFound.Errorf(protocol.SystemError, "The Consumer <%s> <%s> not online", group, clientID)
 	}
 	if client.Version < minRelayVersion {
 		return protocol.Errorf(protocol.SystemError, "The Consumer <%s> Version <%s> too low to finish, please upgrade it to V3_1_8_SNAPSHOT",

@@ -291,5 +291,17 @@ func TestASlaveThatServesNoPullsGivesNoOutdatedStartOffset(t *testing.T) {
 		p.runSlave()
 		require.Equal(t, protocol.SystemBusy, query(nil).Code)
 		require.EqualValues(t, 3, number(t, query(new(bool)), "offset"), "admin tools read the slave's own offsets")
+		conn, err := p.slave.network.Dial(t.Context(), "tcp", "slave:10911")
+		require.NoError(t, err)
+		w := remotingtest.NewRaw(t, conn)
+		for language, want := range map[protocol.Language]string{protocol.LangJava: "", protocol.LangCPP: "-2", protocol.LangGo: "-2", protocol.LangDotNet: "3"} {
+			req := protocol.NewRequest(protocol.QueryConsumerOffset, &protocol.QueryConsumerOffsetHeader{ConsumerGroup: "G", Topic: "T"})
+			req.Language, req.Version = language, 409 // 4.9.8
+			w.WriteFrame(req)
+			resp := w.ReadFrame()
+			offset, _ := resp.Field("offset")
+			require.Equal(t, protocol.Success, resp.Code, language.String())
+			require.Equal(t, want, offset, language.String())
+		}
 	})
 }

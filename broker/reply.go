@@ -15,6 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -67,7 +68,7 @@ func (b *Broker) pushReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	}
 	client, ok := b.clients.Producers.Find(clientID)
 	if !ok {
-		return protocol.Errorf(protocol.SystemError, "push reply message fail, channel of <%s> not found.", clientID)
+		return failure.ReplyUndelivered.Errorf(protocol.SystemError, "push reply message fail, channel of <%s> not found.", clientID)
 	}
 	req := protocol.NewRequest(protocol.PushReplyMessageToClient, &protocol.PushReplyHeader{
 		ProducerGroup: h.ProducerGroup, Topic: h.Topic, DefaultTopic: h.DefaultTopic, DefaultTopicQueueNums: h.DefaultTopicQueueNums,
@@ -81,7 +82,7 @@ func (b *Broker) pushReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	defer cancel()
 	if _, err := rpc.Check(client.Peer.Call(ctx, req)); err != nil {
 		b.log.Warn().Err(err).Str("client", clientID).Msg("failed to push a reply message to its producer")
-		return protocol.Errorf(protocol.SystemError, "push reply message to %sfail.", clientID)
+		return failure.ReplyUndelivered.Errorf(protocol.SystemError, "push reply message to %sfail.", clientID)
 	}
 	b.replies.Add(b.clock.Now(), clientID)
 	return nil

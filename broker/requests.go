@@ -10,6 +10,7 @@ import (
 
 	"rocketd/broker/internal/auth"
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -96,7 +97,7 @@ func newLanes(cfg *Config) lanes {
 // (conformance/rights), so the same policies work for both. A comment marks each row that differs.
 func (b *Broker) requests() *remoting.Mux {
 	options := append(unsupportedRequests(), remoting.WithInterceptor(b.deps.Intercept), b.auth.Guard.Audit.Changes(), remoting.WithRejections(b.deps.rejections),
-		b.withholdSendBackErrors())
+		clientrelay.AdaptFailures(b.log))
 	if guard := b.Guard(); guard != nil {
 		options = append(options, remoting.WithCheck(guard.Audit.Watch(guard.Check)))
 	}

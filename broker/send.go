@@ -21,6 +21,7 @@ import (
 	"rocketd/broker/txn"
 	"rocketd/internal/attribute"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -103,7 +104,7 @@ func (b *Broker) checkSend(cfg *Config, h *protocol.SendHeader) error {
 	}
 	if cfg.BrokerPermission&protocol.PermWrite == 0 {
 		if topic, ok := b.topics.Get(h.Topic); ok && topic.Order {
-			return protocol.Errorf(protocol.NoPermission, "the broker[%s] sending message is forbidden", cfg.BrokerIP1)
+			return failure.BrokerPermission.Errorf(protocol.NoPermission, "the broker[%s] sending message is forbidden", cfg.BrokerIP1)
 		}
 	}
 	if err := message.ValidTopic(h.Topic); err != nil {
@@ -279,7 +280,7 @@ func (b *Broker) redirect(m *message.Message, p *sendProps) error {
 	}
 	if p.tran && (m.ReconsumeTimes <= 0 || level <= 0) {
 		if cfg := b.cfg.Load(); cfg.RejectTransactionMessage {
-			return protocol.Errorf(protocol.NoPermission, "the broker[%s] sending transaction message is forbidden", cfg.BrokerIP1)
+			return failure.TransactionsDisabled.Errorf(protocol.NoPermission, "the broker[%s] sending transaction message is forbidden", cfg.BrokerIP1)
 		}
 		if level <= 0 && p.timer.isSet() && !p.fired {
 			if _, err := b.timerDue(&p.timer); err != nil {

@@ -15,14 +15,10 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
-	"time"
-
-	"github.com/rs/zerolog"
 
 	"rocketd/broker/pop"
 	"rocketd/broker/stats"
-	"rocketd/internal/clientrelay"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -49,7 +45,7 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 		return nil, groupNotExist(h.Group)
 	}
 	if cfg.BrokerPermission&protocol.PermWrite == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "the broker[%s] sending message is forbidden", cfg.BrokerIP1)
+		return nil, failure.BrokerPermission.Errorf(protocol.NoPermission, "the broker[%s] sending message is forbidden", cfg.BrokerIP1)
 	}
 	if group.RetryQueueNums <= 0 {
 		b.discardSentBack(c, h)
@@ -61,7 +57,7 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 	}
 	m, err := b.verifiedMessage(h.PhyOffset)
 	if errors.Is(err, store.ErrNotFound) || err == nil && b.positions.MayBeReused(h.PhyOffset) && isOtherMessage(m, h.OriginMsgID) {
-		return nil, protocol.Errorf(protocol.SystemError, noSentBackRecord+"%d", h.PhyOffset)
+		return nil, b.missingMessage(c.Request(), noSentBackRecord, h.PhyOffset)
 	}
 	if err != nil {
 		return nil, b.readError(err)
@@ -87,33 +83,6 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 	return nil, nil
 }
 
-// withholdSendBackErrors applies clientrelay.WithholdSendBackError, also to the rejections by access control and by the
-// limits. A slave that has relayed the request needs the response, and withholds it itself.
-func (b *Broker) withholdSendBackErrors() remoting.MuxOption {
-	warnings := b.log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute})
-	return remoting.WithFailureHook(func(c *remoting.Call, resp *protocol.Command, _ bool) {
-		if c.Request().Code != protocol.ConsumerSendMsgBack {
-			return
-		}
-		if b.isDeletedByRetention(resp) {
-			resp.SetField(clientrelay.DeletedField, "true")
-		}
-		if _, relayed := c.Request().Field(clientrelay.RelayedForField); !relayed {
-			clientrelay.WithholdSendBackError(c, resp, &warnings)
-		}
-	})
-}
-
-// isDeletedByRetention reports whether a send back has failed for that reason.
-func (b *Broker) isDeletedByRetention(resp *protocol.Command) bool {
-	text, missing := strings.CutPrefix(resp.Remark, noSentBackRecord)
-	if !missing {
-		text, missing = strings.CutPrefix(resp.Remark, noRecord) // from access control
-	}
-	phyOffset, err := strconv.ParseInt(text, 10, 64)
-	return missing && err == nil && phyOffset >= 0 && phyOffset < b.store.Marks().Min
-}
-
 // isOtherMessage reports whether a client's message ID, which may be empty, is not that of m.
 func isOtherMessage(m *message.Message, id string) bool {
 	origin, _ := m.Property(message.PropOriginMessageID)
@@ -128,7 +97,7 @@ func (b *Broker) retryTopic(h *protocol.SendBackHeader, group *protocol.GroupCon
 		return nil, err
 	}
 	if topic.Perm&protocol.PermWrite == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "the topic[%s] sending message is forbidden", topic.TopicName)
+		return nil, failure.TopicPermission.Errorf(protocol.NoPermission, "the topic[%s] sending message is forbidden", topic.TopicName)
 	}
 	return topic, nil
 }

@@ -12,6 +12,7 @@ import (
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/stats"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -55,7 +56,7 @@ func (s *pendingSend) free() {
 // enqueueSend queues a validated send, so that storeSends stores it together with the others from its connection.
 func (b *Broker) enqueueSend(ctx context.Context, c *remoting.Call, h *protocol.SendHeader, s *pendingSend) error {
 	if _, enough := b.replication.RequiredReplicas(); !enough && !s.noWait {
-		return protocol.Errorf(protocol.SystemError, "in-sync replicas not enough")
+		return failure.Replicas.Errorf(protocol.SystemError, "in-sync replicas not enough")
 	}
 	c.Note, s.static = s, b.static.Queues(h.Topic, h.Logical)
 	if s.dedup.HasWindow() {

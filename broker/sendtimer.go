@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rocketd/broker/delay"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -101,7 +102,7 @@ func (b *Broker) timerDue(p *timerProps) (dueMs int64, err error) {
 	timeMs, err := p.timeMs(nowMs)
 	past := err == nil && timeMs <= nowMs
 	if err != nil || past && p.isRecall || !past && timeMs-nowMs > int64(cfg.TimerMaxDelaySec)*1000 {
-		return 0, protocol.Errorf(protocol.MessageIllegal, "timer message illegal, the delay time should not be bigger than the max delay %dms; "+
+		return 0, failure.DeliveryTime.Errorf(protocol.MessageIllegal, "timer message illegal, the delay time should not be bigger than the max delay %dms; "+
 			"or if set del msg, the delay time should be bigger than the current time", int64(cfg.TimerMaxDelaySec)*1000)
 	}
 	if past {

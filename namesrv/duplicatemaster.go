@@ -12,7 +12,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -34,8 +34,8 @@ func (s *Server) rejectDuplicateMaster(ctx context.Context, reg *registration) e
 		s.log.Warn().Str("broker", reg.name).Str("addr", reg.addr).Str("before", addr).Msg("a second master is registering under the same broker name and the previous master does not respond; the NameServer accepts the new master")
 		return nil
 	}
-	return protocol.Errorf(protocol.SystemError, "register broker failed: the broker at %s has the name %s, too, and is running; "+
-		diagnostics.DuplicateMaster+", or start it as a slave of that one", addr, reg.name)
+	return failure.DuplicateMaster.Errorf(protocol.SystemError, "register broker failed: the broker at %s has the name %s, too, and is running; "+
+		"give this Broker a different brokerName, or start it as a slave of that one", addr, reg.name)
 }
 
 // otherMaster returns the registered master with the same broker name, if it is a different process and no election has

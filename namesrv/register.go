@@ -19,6 +19,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -93,7 +94,7 @@ func (s *Server) registerBroker(ctx context.Context, c *remoting.Call, h *protoc
 // logRegistration also records what the NameServer has ignored, although the response is Success.
 func (s *Server) logRegistration(c *remoting.Call, reg *registration, o registered) {
 	ignored := func(code int32, reason string) {
-		e := diagnostics.ResponseEvent(c.Request(), &protocol.Command{Code: code, Remark: reason}, true)
+		e := diagnostics.ResponseEvent(c.Request(), &protocol.Command{Code: code, Remark: reason}, failure.Unspecified, true)
 		e.Client = c.Origin()
 		s.rejections.Record(e)
 	}

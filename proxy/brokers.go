@@ -20,6 +20,7 @@ import (
 	"rocketd/compat"
 	"rocketd/internal/clientrelay"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/proxy/internal/backend"
 	"rocketd/remoting"
@@ -194,7 +195,7 @@ func request[T any](ctx context.Context, c *client, broker string, code int32, h
 		req.SetField(protocol.ExtClientInstance, who.id)
 	}
 	resp, err := c.server.Brokers.Handle(c.server.brokerContext(ctx), broker, c, req)
-	if err == nil && resp != nil && !diagnostics.IsNormal(code, resp) {
+	if err == nil && resp != nil && !diagnostics.IsNormal(req, resp.Code, failure.OfResponse(resp)) {
 		atomic.StoreInt32(&who.recorded, 1)
 	}
 	return resp, err

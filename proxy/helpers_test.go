@@ -85,7 +85,11 @@ func serveWith(t *testing.T, srv *rmqtest.Server, brokers proxy.Brokers, cfg pro
 
 func localBroker(srv *rmqtest.Server) proxy.Brokers {
 	parts := testparts.Of(srv)
-	brokers := proxy.Own(parts.Broker, nil, parts.Log)
+	return ownBroker(parts.Broker, parts.Log)
+}
+
+func ownBroker(b proxy.Broker, log zerolog.Logger) proxy.Brokers {
+	brokers := proxy.Own(b, nil, log)
 	brokers.(interface {
 		SetDial(func(ctx context.Context, network, addr string) (net.Conn, error))
 	}).SetDial(bubble.Dial)

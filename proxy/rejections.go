@@ -23,6 +23,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/proxy/internal/backend"
@@ -80,7 +81,7 @@ func (s *Server) recordStatus(ctx context.Context, method string, req any, faile
 		return
 	}
 	e := diagnostics.Event{
-		Request: path.Base(method), Cause: causeOf(code), Reason: code.String() + ": " + failed.GetMessage(), Texts: textsOf(req),
+		Request: path.Base(method), Cause: causeOf(code), Failure: statusCauses[code], Reason: code.String() + ": " + failed.GetMessage(), Texts: textsOf(req),
 		Client: who.conn.Remote, User: who.user, Denial: who.denial, Admitted: code != v2.Code_UNAUTHORIZED && code != v2.Code_CLIENT_ID_REQUIRED,
 	}
 	e.Kind = cmp.Or(methodKinds[e.Request], diagnostics.RejectedRequest)
@@ -128,6 +129,12 @@ func namesIn(req any) (topic, group string) {
 		}
 	}
 	return topic, group
+}
+
+var statusCauses = map[v2.Code]failure.Cause{
+	v2.Code_MESSAGE_BODY_TOO_LARGE:              failure.TooLarge,
+	v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE: failure.MessageType,
+	v2.Code_ILLEGAL_DELIVERY_TIME:               failure.DeliveryTime,
 }
 
 func causeOf(code v2.Code) string {

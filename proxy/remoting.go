@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/metrics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -75,7 +76,7 @@ func (s *Server) checkRelayedSend(ctx context.Context, topic, properties string)
 		return nil
 	}
 	if err := s.checkMessageType(parts, typeOf(message.ParseProperties(properties))); err != nil {
-		return protocol.Errorf(protocol.MessageIllegal, "%s", statusOf(err).GetMessage())
+		return failure.MessageType.Errorf(protocol.MessageIllegal, "%s", statusOf(err).GetMessage())
 	}
 	return nil
 }

@@ -19,17 +19,19 @@ import (
 	"rocketd/rmqtest"
 )
 
-// library is the language and version in the requests of an official client.
+// library is the language and version in the requests of a client.
 type library struct {
 	language protocol.Language
 	version  int32
 }
 
 var (
+	java420 = library{protocol.LangJava, 252}
 	java498 = library{protocol.LangJava, 409}
 	java500 = library{protocol.LangJava, 413}
 	cpp     = library{protocol.LangCPP, 333}
 	go212   = library{protocol.LangGo, 317}
+	newLife = library{protocol.LangDotNet, 407}
 )
 
 // callAs returns nil if there is no response within the timeout.
@@ -53,7 +55,7 @@ func (c *remotingClient) readOffset(lib library, fields string) string {
 	switch failed := resp.Code != protocol.Success; {
 	case resp.Code == protocol.QueryNotFound, failed && (lib == java498 || lib == cpp):
 		return "none"
-	case failed, lib == java498 && offset == "", lib == cpp && offset == "-2":
+	case failed, lib == java498 && offset == "", (lib == cpp || lib == go212) && offset == "-2":
 		return "retry"
 	}
 	return offset

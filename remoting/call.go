@@ -101,6 +101,7 @@ type Call struct {
 	reserved atomic.Int64 // bytes reserved in the memory budget until the call completes or is parked
 
 	resp       protocol.Command
+	err        error // set while the failure hooks run
 	attachment Attachment
 	meter      func(bodyBytes int) // reports the response size to a rate limiter; may be nil
 
@@ -425,9 +426,11 @@ func (c *Call) respond(err error, late, parked bool) {
 		c.recordRejection(err)
 	}
 	if c.resp.Code != protocol.Success && c.route != nil {
+		c.err = err
 		for _, hook := range c.mux.failureHooks {
 			hook(c, &c.resp, c.intercepted)
 		}
+		c.err = nil
 	}
 	if c.meter != nil {
 		c.meter(c.bodyBytes())

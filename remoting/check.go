@@ -10,6 +10,7 @@ import (
 	"errors"
 
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -35,6 +36,9 @@ func WithFailureHook(f func(c *Call, resp *protocol.Command, admitted bool)) Mux
 	return func(m *Mux) { m.failureHooks = append(m.failureHooks, f) }
 }
 
+// Err returns, to a failure hook, the error with which the call has failed. It is nil if the response comes from SetStatus.
+func (c *Call) Err() error { return c.err }
+
 // WithRejections records the error responses of the Mux, and the connections that its Server rejects, in r.
 func WithRejections(r *diagnostics.Recorder) MuxOption {
 	return func(m *Mux) { m.rejections = r }
@@ -42,11 +46,12 @@ func WithRejections(r *diagnostics.Recorder) MuxOption {
 
 // recordRejection records an error response, unless it is normal, or its client has left, or another server has sent it.
 func (c *Call) recordRejection(err error) {
-	if _, relayed := c.Note.(diagnostics.Relayed); relayed || diagnostics.IsNormal(c.req.Code, &c.resp) ||
+	cause := failure.Of(err)
+	if _, relayed := c.Note.(diagnostics.Relayed); relayed || diagnostics.IsNormal(&c.req, c.resp.Code, cause) ||
 		errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled) {
 		return
 	}
-	e := diagnostics.ResponseEvent(&c.req, &c.resp, c.intercepted)
+	e := diagnostics.ResponseEvent(&c.req, &c.resp, cause, c.intercepted)
 	e.Client, e.User, e.Denial = c.Origin(), c.user, diagnostics.DenialOf(err)
 	c.mux.rejections.Record(e)
 }

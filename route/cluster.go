@@ -17,6 +17,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -61,7 +62,7 @@ func responseError(resp *protocol.Command) error {
 		return nil
 	}
 	remark, _, _ := strings.Cut(resp.Remark, "\n")
-	return &protocol.Error{Code: resp.Code, Remark: remark}
+	return failure.OfResponse(resp).Wrap(&protocol.Error{Code: resp.Code, Remark: remark})
 }
 
 // callAt sends a request to one NameServer, and decodes the response into body unless body is nil.

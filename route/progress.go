@@ -20,6 +20,8 @@ import (
 	"sync"
 	"time"
 
+	"rocketd/internal/failure"
+	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -352,10 +354,9 @@ func (q *queueConn) settings(ctx context.Context) (map[string]string, error) {
 	return settings, nil
 }
 
-// denied reports whether err is an ACL rejection. ACL 1.0 has no dedicated response code, so the remark is checked too.
+// denied reports whether err is an ACL rejection.
 func denied(err error) bool {
-	e, ok := errors.AsType[*protocol.Error](err)
-	return ok && (e.Code == protocol.NoPermission || strings.Contains(e.Remark, "AclException"))
+	return rpc.Rejected(err, protocol.NoPermission) || failure.Of(err) == failure.Denied
 }
 
 func unchecked(what string, err error) string {

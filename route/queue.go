@@ -17,6 +17,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -123,8 +124,7 @@ func (q *queueConn) call(ctx context.Context, req *protocol.Command) (*protocol.
 // isRateLimited reports whether a Broker rejected a request for a rate limit. The Broker has already delayed the
 // response, so the request can be retried immediately.
 func isRateLimited(err error) bool {
-	e, ok := errors.AsType[*protocol.Error](err)
-	return ok && strings.HasPrefix(e.Remark, "[LIMIT]")
+	return failure.Of(err) == failure.RateLimit
 }
 
 // callWithBody sends a request with a JSON body and no header fields.
@@ -275,7 +275,7 @@ func isIgnoredCommit(resp *protocol.Command) bool {
 // hasConsumers reports whether any consumer of the group is connected to the queue's Broker.
 func (q *queueConn) hasConsumers(ctx context.Context, group string) (bool, error) {
 	resp, err := q.call(ctx, protocol.NewRequest(protocol.GetConsumerListByGroup, &protocol.ConsumerListHeader{ConsumerGroup: group}))
-	if rpc.Rejected(err, protocol.SystemError) && strings.HasPrefix(resp.Remark, "no consumer") {
+	if failure.Of(err) == failure.NotFound {
 		return false, nil
 	}
 	var members protocol.ConsumerList

@@ -9,10 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -159,7 +159,7 @@ func (qc *queueCopier) store(ctx context.Context, target *queueConn, records []r
 		return nil
 	case rpc.Rejected(err, protocol.FlushDiskTimeout, protocol.FlushSlaveTimeout, protocol.SlaveNotAvailable):
 		return nil // the message was stored; a Broker that loses it also drops the connection
-	case rpc.Rejected(err, protocol.MessageIllegal), rpc.Rejected(err, protocol.SystemError) && strings.Contains(resp.Remark, "size exceeded"):
+	case rpc.Rejected(err, protocol.MessageIllegal), failure.Of(err) == failure.TooLarge:
 		return fmt.Errorf("%w: %w", errMessageRejected, err)
 	case rpc.Rejected(err, protocol.NoPermission):
 		return &rejectedError{err}

@@ -208,7 +208,7 @@ func TestFullDisk(t *testing.T) {
 	require.ErrorIs(t, s.dispatchAll(), syscall.ENOSPC)
 	require.Equal(t, want, readAll(t, s, "T", 0))
 	s.checkDisk(s.config())
-	require.ErrorIs(t, put(), errDiskFull)
+	require.ErrorIs(t, put(), ErrDiskFull)
 
 	fsys.SetCapacity(0)
 	s.checkDisk(s.config())

@@ -29,7 +29,8 @@ const (
 	manualRounds = 20
 )
 
-var errDiskFull = errors.New("the disk is full")
+// ErrDiskFull is wrapped by ErrNotWriteable while the disk usage exceeds diskSpaceWarningLevelRatio.
+var ErrDiskFull = errors.New("the disk is full")
 
 // runRetention checks disk usage and deletes expired files every cleanResourceInterval.
 func (s *Store) runRetention(ctx context.Context) error {
@@ -100,7 +101,7 @@ func (s *Store) checkDisk(cfg *Config) pressure {
 	switch {
 	case ratio > warning:
 		cause := fmt.Errorf("%w: %.0f%% of the partition of %s are used, more than diskSpaceWarningLevelRatio=%.0f",
-			errDiskFull, math.Ceil(ratio*100), dir, warning*100)
+			ErrDiskFull, math.Ceil(ratio*100), dir, warning*100)
 		s.diskFull.Store(&cause)
 		if !full {
 			s.deps.Log.Error().Err(cause).Msg("disk full: rejecting messages until space is freed")

@@ -259,7 +259,7 @@ func TestDiskRatios(t *testing.T) {
 	require.ErrorContains(t, err, "91% of the partition of /store/consumequeue are used, more than diskSpaceWarningLevelRatio=90")
 	use(88, 60)
 	r.round(t)
-	require.ErrorIs(t, r.Writeable(), errDiskFull, "messages are accepted again only below diskSpaceCleanForciblyRatio")
+	require.ErrorIs(t, r.Writeable(), ErrDiskFull, "messages are accepted again only below diskSpaceCleanForciblyRatio")
 	use(85, 85)
 	r.round(t)
 	require.NoError(t, r.Writeable())

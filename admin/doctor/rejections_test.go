@@ -11,6 +11,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/say"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 )
 
 func TestRejectionLevelsWithDefaultThresholds(t *testing.T) {
@@ -76,4 +77,21 @@ func TestRejectionNamesItsSettingAndServer(t *testing.T) {
 	require.Len(t, all, 1)
 	cause, _, _ := all[0].explain()
 	require.Equal(t, "Proxy p:1 cannot serve the request", say.English.Text(cause))
+}
+
+func TestARequestForAnotherBrokerIsExplainedAsAnOutdatedRoute(t *testing.T) {
+	const remark = "the request is for broker replicas-b, but this is broker-a: the client's topic route is outdated"
+	for _, r := range []diagnostics.Rejection{
+		{Cause: diagnostics.CauseOther, Failure: failure.OtherBroker, Remark: remark},
+		{Cause: diagnostics.CauseReplicas, Remark: remark}, // from release 0.2.0
+	} {
+		cause, _, _ := rejection{Rejection: r}.explain()
+		require.Contains(t, say.English.Text(cause), "topic route is outdated")
+	}
+}
+
+func TestTheStatedCauseOverridesTheRemark(t *testing.T) {
+	r := diagnostics.Rejection{Cause: diagnostics.CausePermission, Failure: failure.ConsumeDisabled, Remark: "the broker[h] pulling message is forbidden"}
+	cause, _, _ := rejection{Rejection: r}.explain()
+	require.Equal(t, "the setting consumeEnable=false forbids it", say.English.Text(cause))
 }

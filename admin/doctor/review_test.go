@@ -12,6 +12,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/say"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -215,7 +216,7 @@ func TestEveryBrokerWithTooFewReadQueuesIsNamed(t *testing.T) {
 }
 
 func TestTheProxysDelayLimitIsNamed(t *testing.T) {
-	_, remedy := explainInvalid("the max delay time of message is too large, max is 86400000")
+	_, remedy := explainInvalid(failure.OfRemark("the max delay time of message is too large, max is 86400000"))
 	require.Contains(t, say.English.Text(remedy), "maxDelayTimeMills")
 }
 

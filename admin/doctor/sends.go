@@ -13,6 +13,7 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/say"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -29,6 +30,14 @@ func (r rejection) serverName() string {
 		return "Proxy " + r.Proxy
 	}
 	return r.server
+}
+
+// exactCause returns the cause that the server has stated or, for an earlier release, that its remark suggests.
+func (r rejection) exactCause() failure.Cause {
+	if r.Failure == "" {
+		return failure.OfRemark(r.Remark)
+	}
+	return r.Failure
 }
 
 // transient reports whether the cause also occurs in a burst, a restart or a failover.
@@ -103,9 +112,12 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	switch byBroker := config != ""; {
 	case !byBroker && (r.Cause == diagnostics.CauseBusy || r.Cause == diagnostics.CauseUnavailable):
 		return say.T("{1} cannot serve the request", r.serverName()), say.T("Check the log of {1}, and the servers that it depends on.", r.serverName()), ""
-	case strings.Contains(r.Remark, pullRejected):
+	case r.exactCause() == failure.OtherBroker:
+		cause, remedy = r.explainOther()
+		return cause, remedy, ""
+	case r.exactCause() == failure.PullDisabled: // its response code is not NoPermission
 		return r.explainPermission(config)
-	case byBroker && r.broker.ID != ask.MasterID && strings.HasPrefix(r.Remark, "[REJECTREQUEST]"):
+	case byBroker && r.broker.ID != ask.MasterID && r.exactCause() == failure.NotServed:
 		return say.T("the Broker is a slave"), say.T("Check that a master with the same brokerName is running. A slave accepts no sends, and serves consumers only with slaveReadEnable=true."), ""
 	}
 	switch r.Cause {
@@ -118,7 +130,7 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	case diagnostics.CauseNoGroup:
 		return say.T("the consumer group does not exist"), say.T("Create the group with updateSubGroup."), ""
 	case diagnostics.CauseInvalid:
-		cause, remedy = explainInvalid(r.Remark)
+		cause, remedy = explainInvalid(r.exactCause())
 		return cause, remedy, config
 	case diagnostics.CauseDiskFull:
 		return say.T("the Broker's disk is full"), say.T("Free disk space on the Broker."), atBroker("brokerStatus")
@@ -137,48 +149,40 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	return cause, remedy, ""
 }
 
-// pullRejected is in the only remark of a forbidding setting whose response code is not NoPermission.
-const pullRejected = "the pull consumer is rejected by server"
-
-// forbiddingSettings maps a part of a remark, whose wording follows the Java Broker's, to the setting that the Broker has
-// tested. The first match applies.
-var forbiddingSettings = []struct{ remark, setting, change string }{
-	{"does not support consumer to filter", "enablePropertyFilter=false", "updateBrokerConfig -k enablePropertyFilter -v true"},
-	{"can not consume by broadcast way", "consumeBroadcastEnable=false", "updateSubGroup --keep -d true"},
-	{"subscription group no permission", "consumeEnable=false", "updateSubGroup --keep -s true"},
-	{"for lite pull consumer is forbidden", "litePullMessageEnable=false", "updateBrokerConfig -k litePullMessageEnable -v true"},
-	{"sending transaction message is forbidden", "rejectTransactionMessage=true", "updateBrokerConfig -k rejectTransactionMessage -v false"},
-	{"operation is forbidden", "recallMessageEnable=false", "updateBrokerConfig -k recallMessageEnable -v true"},
-	{pullRejected, "rejectPullConsumerEnable=true", "updateBrokerConfig -k rejectPullConsumerEnable -v false"},
-	{"is forbidden for topic", "forbiddenTable", "updateAndGetGroupReadForbidden"},
-	{"the topic[", "perm", "updateTopicPerm -p 6"},
-	{"the broker[", "brokerPermission", "updateBrokerConfig -k brokerPermission -v 6"},
+// settingChanges has the command that changes each setting that can forbid a request.
+var settingChanges = map[failure.Cause]string{
+	failure.FilterDisabled:       "updateBrokerConfig -k enablePropertyFilter -v true",
+	failure.BroadcastDisabled:    "updateSubGroup --keep -d true",
+	failure.ConsumeDisabled:      "updateSubGroup --keep -s true",
+	failure.LitePullDisabled:     "updateBrokerConfig -k litePullMessageEnable -v true",
+	failure.TransactionsDisabled: "updateBrokerConfig -k rejectTransactionMessage -v false",
+	failure.RecallDisabled:       "updateBrokerConfig -k recallMessageEnable -v true",
+	failure.PullDisabled:         "updateBrokerConfig -k rejectPullConsumerEnable -v false",
+	failure.ReadForbidden:        "updateAndGetGroupReadForbidden",
+	failure.TopicPermission:      "updateTopicPerm -p 6",
+	failure.BrokerPermission:     "updateBrokerConfig -k brokerPermission -v 6",
 }
 
 func (r rejection) explainPermission(config string) (cause, remedy say.Phrase, command string) {
-	for _, s := range forbiddingSettings {
-		if !strings.Contains(r.Remark, s.remark) {
-			continue
-		}
-		if !strings.HasPrefix(s.change, "updateBrokerConfig") {
-			config = ""
-		}
-		return say.T("the setting {1} forbids it", s.setting), say.T("Change it with {1}.", s.change), config
+	setting := r.exactCause()
+	change, known := settingChanges[setting]
+	if !known {
+		return say.T("a setting forbids it"), say.T("Check the setting that the reason refers to."), config
 	}
-	return say.T("a setting forbids it"), say.T("Check the setting that the reason refers to."), config
+	if !strings.HasPrefix(change, "updateBrokerConfig") {
+		config = ""
+	}
+	return say.T("the setting {1} forbids it", string(setting)), say.T("Change it with {1}.", change), config
 }
 
-// explainInvalid names the setting behind a remark, whose wording follows the Java Broker's.
-func explainInvalid(remark string) (cause, remedy say.Phrase) {
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(strings.ToLower(remark), word) })
-	}
-	switch {
-	case has("length limit", "body size"):
+// explainInvalid names the setting that makes a request invalid.
+func explainInvalid(exact failure.Cause) (cause, remedy say.Phrase) {
+	switch exact {
+	case failure.TooLarge:
 		return say.T("the message is too large"), say.T("Keep the body within maxMessageSize and the properties within 32 KB, or raise maxMessageSize in the Broker, the Proxy and the producer.")
-	case has("message type", "messagetype", "message.type"):
+	case failure.MessageType:
 		return say.T("the topic's message.type does not accept the message"), say.T("Use a topic of the message's type, or change it with updateTopic --keep -a +message.type=TYPE.")
-	case has("timer message", "max delay time"):
+	case failure.DeliveryTime:
 		return say.T("the delivery time is not accepted"), say.T("Send a delivery time in milliseconds that is within timerMaxDelaySec and the Proxy's maxDelayTimeMills, and check timerWheelEnable.")
 	}
 	return say.T("the request is invalid"), say.T("Correct what the reason names in the client.")

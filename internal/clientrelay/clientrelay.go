@@ -27,9 +27,6 @@ const (
 // RelayedForField marks a request that a slave has relayed, and has the client's address.
 const RelayedForField = "relayedFor"
 
-// DeletedField marks the error response to the CONSUMER_SEND_MSG_BACK of a message that retention has deleted.
-const DeletedField = "deletedByRetention"
-
 // identityFields say who has sent a request. Only the relay may set them, because the Broker trusts it.
 var identityFields = []string{protocol.ExtAccessKey, protocol.ExtSignature, protocol.ExtSecurityToken, "onBehalfOf", RelayedForField}
 
@@ -54,27 +51,13 @@ func CopyResponse(call *remoting.Call, resp *protocol.Command) {
 	call.SetBody(resp.Body)
 }
 
-// SendBackLanguage returns the language with which a Proxy requests CONSUMER_SEND_MSG_BACK for a client, so that the Broker
-// does not withhold an error from the Proxy.
+// SendBackLanguage returns the language with which a Proxy requests CONSUMER_SEND_MSG_BACK for a client, so that a Broker
+// of release 0.2.0 does not withhold an error from the Proxy.
 func SendBackLanguage(client protocol.Language) protocol.Language {
 	if client == protocol.LangGo {
 		return protocol.LangOther
 	}
 	return client
-}
-
-// WithholdSendBackError drops the error response to a Go client's CONSUMER_SEND_MSG_BACK. That client takes any response for a
-// success and commits the message's offset; after a timeout it tries again. A response with DeletedField is sent, because no
-// repetition can succeed and the message would block its queue. It is called from a failure hook.
-func WithholdSendBackError(c *remoting.Call, resp *protocol.Command, warnings *zerolog.Logger) {
-	req := c.Request()
-	if _, deleted := resp.Field(DeletedField); deleted || req.Language != protocol.LangGo {
-		return
-	}
-	group, _ := req.Field("group")
-	warnings.Warn().Str("error", resp.Remark).Int32("code", resp.Code).Str("peer", c.RemoteAddr()).Str("group", group).
-		Msg("cannot store a retry message; the Go client gets no response and retries it locally")
-	req.Flag |= protocol.FlagOneway
 }
 
 // Callbacks returns the handlers that forward a Broker's requests to the client.

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -59,6 +60,9 @@ func (r *Recorder) AcceptProxyReport(addr string, authenticated bool, entries []
 		e.Proxy, e.Remark, e.Clients = addr, redact(e.Remark, nil), nil
 		if e.Denial = e.Denial.sanitized(); !authenticated || isInvalid(e.Denial.User) {
 			e.Denial.User = ""
+		}
+		if isInvalid(string(e.Failure)) {
+			e.Failure = failure.Unspecified
 		}
 		if !authenticated && e.Remark != "" {
 			e.Remark = strings.Join(append(fixedText.FindAllString(e.Remark, 2), "(see the Proxy's log)"), " ")

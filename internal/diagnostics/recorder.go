@@ -6,6 +6,7 @@
 package diagnostics
 
 import (
+	"cmp"
 	"iter"
 	"net"
 	"net/netip"
@@ -18,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/metrics"
 	"rocketd/protocol/message"
 )
@@ -30,6 +32,7 @@ type Event struct {
 	Reason                string
 	Variant               string // from a fixed set; separates the reasons of one cause, so that each is logged and reported
 
+	Failure  failure.Cause    // refines Cause; may be empty
 	Detail   error            // only for the log, so it may quote the client
 	Texts    iter.Seq[string] // the request's strings, which are removed from Reason; may be nil
 	Admitted bool             // the request has passed access control
@@ -88,7 +91,7 @@ func (r *Recorder) Record(e Event) {
 	if r == nil {
 		return
 	}
-	m, latest := r.metadata.Load(), details{oneway: e.Oneway}
+	m, latest := r.metadata.Load(), details{oneway: e.Oneway, failure: cmp.Or(e.Failure, failure.Unspecified)}
 	if e.Denial != nil {
 		e.Cause, latest.denial = CauseACL, e.Denial.sanitized()
 		e.deny()

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -29,7 +30,7 @@ func TestClientsLeaveNoTextOfTheirOwn(t *testing.T) {
 	const text = "log in at example.com"
 	rejected := func(remark, field, body string) Event {
 		req := &protocol.Command{Code: protocol.HeartBeat, Fields: []protocol.Field{{Key: "extra", Value: field}}, Body: []byte(body)}
-		return ResponseEvent(req, &protocol.Command{Code: protocol.SystemError, Remark: remark}, true)
+		return ResponseEvent(req, &protocol.Command{Code: protocol.SystemError, Remark: remark}, failure.Unspecified, true)
 	}
 	r, _, _ := newTestRecorder()
 	r.Record(rejected("bad group [billing-eu]", "", `{"clientID":"10.0.0.1@app","groupName":"billing-eu"}`))
@@ -60,13 +61,16 @@ func TestUnknownNamesCannotDisplaceExistingOnes(t *testing.T) {
 	r, _, _ := newTestRecorder()
 	for i := range 2 * MaxRejections {
 		r.Record(Event{Kind: RejectedSend, Cause: CauseNoTopic, Topic: fmt.Sprint("topic", i), Admitted: true})
-		r.Record(ResponseEvent(&protocol.Command{Code: int32(500_000 + i)}, &protocol.Command{Code: protocol.RequestCodeNotSupported}, false))
+		r.Record(ResponseEvent(&protocol.Command{Code: int32(500_000 + i)}, &protocol.Command{Code: protocol.RequestCodeNotSupported}, failure.Unspecified, false))
 		r.Record(Connection(nil, fmt.Sprintf("10.0.%d.%d:1", i/256, i%256), CauseMalformed, "", nil))
 	}
 	r.Record(Event{Kind: RejectedSend, Cause: CauseInvalid, Topic: "orders", Reason: "too large", Client: "10.0.0.1:4711", User: "app", Admitted: true})
 	report := r.Report()
 	require.LessOrEqual(t, len(report), MaxRejections+3)
-	require.Contains(t, report, Rejection{Kind: RejectedSend, Cause: CauseInvalid, Topic: "orders", Remark: "too large", Clients: []string{"app@10.0.0.1"}, Count: 1, Seconds: 1})
+	require.Contains(t, report, Rejection{
+		Kind: RejectedSend, Cause: CauseInvalid, Failure: failure.Unspecified, Topic: "orders", Remark: "too large",
+		Clients: []string{"app@10.0.0.1"}, Count: 1, Seconds: 1,
+	})
 	require.False(t, slices.ContainsFunc(report, func(e Rejection) bool { return len(e.Clients) > maxClients }))
 }
 
@@ -81,10 +85,10 @@ func TestEachRejectionIsCountedAndAStreakIsLoggedOnceAMinute(t *testing.T) {
 }
 
 func TestOnlyListedResponsesAreNormal(t *testing.T) {
-	require.True(t, IsNormal(protocol.GetRouteInfoByTopic, &protocol.Command{Code: protocol.TopicNotExist}))
-	require.False(t, IsNormal(protocol.UpdateConsumerOffset, &protocol.Command{Code: protocol.TopicNotExist}))
-	require.False(t, IsNormal(protocol.AckMessage, &protocol.Command{Code: protocol.NoMessage}))
-	require.False(t, IsNormal(protocol.PullMessage, &protocol.Command{Code: 4711}))
+	require.True(t, IsNormal(&protocol.Command{Code: protocol.GetRouteInfoByTopic}, protocol.TopicNotExist, failure.Unspecified))
+	require.False(t, IsNormal(&protocol.Command{Code: protocol.UpdateConsumerOffset}, protocol.TopicNotExist, failure.Unspecified))
+	require.False(t, IsNormal(&protocol.Command{Code: protocol.AckMessage}, protocol.NoMessage, failure.Unspecified))
+	require.False(t, IsNormal(&protocol.Command{Code: protocol.PullMessage}, 4711, failure.Unspecified))
 }
 
 func TestSniffNamesTheProtocol(t *testing.T) {
@@ -177,7 +181,7 @@ func TestARejectionNamesTheGroupAndTopicInTheRequestBody(t *testing.T) {
 		{protocol.LockBatchMQ, `{"consumerGroup":"billing","mqSet":[]}`, "billing", ""},
 		{protocol.CheckClientConfig, `{"group":`, "", ""},
 	} {
-		e := ResponseEvent(&protocol.Command{Code: c.code, Body: []byte(c.body)}, &protocol.Command{Code: protocol.SystemError}, true)
+		e := ResponseEvent(&protocol.Command{Code: c.code, Body: []byte(c.body)}, &protocol.Command{Code: protocol.SystemError}, failure.Unspecified, true)
 		if e.Group != c.group || e.Topic != c.topic {
 			t.Errorf("%s: group %q and topic %q, want %q and %q", c.body, e.Group, e.Topic, c.group, c.topic)
 		}

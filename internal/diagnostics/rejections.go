@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"rocketd/internal/failure"
 )
 
 const (
@@ -29,13 +31,15 @@ type streakKey struct{ kind, request, cause, topic, group, subject, variant stri
 
 // details describe the most recent rejection of a streak.
 type details struct {
-	denial Denial
-	oneway bool
+	denial  Denial
+	oneway  bool
+	failure failure.Cause
 }
 
 type streak struct {
 	details
 	remark              string
+	firstFailure        failure.Cause // belongs to remark
 	clients             []string
 	count, seconds      int64
 	first, last, logged time.Time
@@ -71,7 +75,7 @@ func (r *Rejections) add(now time.Time, key streakKey, client string, latest det
 		}
 	}
 	if s.count == 0 || now.Sub(s.last) > streakGap {
-		*s = streak{remark: firstLine(remark()), first: now}
+		*s = streak{remark: firstLine(remark()), firstFailure: latest.failure, first: now}
 	}
 	if s.count == 0 || now.Unix() != s.last.Unix() {
 		s.seconds++
@@ -105,7 +109,7 @@ func (r *Rejections) Report(now time.Time) (all []Rejection) {
 	r.sweep(now)
 	for key, s := range r.streaks {
 		all = append(all, Rejection{
-			Topic: key.topic, Group: key.group, Cause: key.cause, Remark: s.remark, Count: s.count, Seconds: s.seconds,
+			Topic: key.topic, Group: key.group, Cause: key.cause, Failure: s.firstFailure, Remark: s.remark, Count: s.count, Seconds: s.seconds,
 			Kind: key.kind, Request: key.request, Subject: key.subject, Clients: slices.Clone(s.clients), Denial: s.denial, Oneway: s.oneway,
 			FirstMs: now.Sub(s.first).Milliseconds(), LastMs: now.Sub(s.last).Milliseconds(),
 		})

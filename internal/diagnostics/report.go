@@ -7,7 +7,10 @@
 // it ignores the extra field. Times are ages in milliseconds, which do not depend on synchronized clocks.
 package diagnostics
 
-import "rocketd/protocol"
+import (
+	"rocketd/internal/failure"
+	"rocketd/protocol"
+)
 
 // Field is the extension field that requests a report. In the response to GET_BROKER_RUNTIME_INFO it is also the key
 // of the BrokerReport, as JSON text.
@@ -117,6 +120,9 @@ type Rejection struct {
 	Proxy   string   `json:"proxy,omitempty"`   // the address of the separate Proxy that has reported the entry
 	Denial  Denial   `json:"denial,omitzero"`   // why access control has rejected the most recent request
 	Oneway  bool     `json:"oneway,omitempty"`  // the most recent request expected no response
+
+	// Failure refines Cause for the first rejection. Servers before 0.3.0 omit it.
+	Failure failure.Cause `json:"failure,omitempty"`
 }
 
 // The kinds of a Rejection, which say what was rejected.

@@ -11,13 +11,11 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
-
-// DuplicateMaster is in the remark with which a NameServer rejects a second master of one name.
-const DuplicateMaster = "give this Broker a different brokerName"
 
 // Relayed is the Call.Note of a call whose response comes from another server, which has recorded it.
 type Relayed struct{}
@@ -46,8 +44,8 @@ func containsAny(text string, parts ...string) bool {
 }
 
 // IsNormal reports whether a response is part of the normal protocol, and so no rejection.
-func IsNormal(request int32, resp *protocol.Command) bool {
-	switch resp.Code {
+func IsNormal(req *protocol.Command, code int32, cause failure.Cause) bool {
+	switch request := req.Code; code {
 	case protocol.Success, protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved, protocol.PollingTimeout,
 		protocol.QueryNotFound, protocol.ConsumerNotOnline, protocol.GoAway, protocol.ControllerNotLeader, protocol.ControllerMasterStillExist:
 		return true
@@ -56,21 +54,21 @@ func IsNormal(request int32, resp *protocol.Command) bool {
 	case protocol.TopicNotExist, protocol.SubscriptionGroupNotExist, protocol.UserNotExist, protocol.PolicyNotExist, protocol.ControllerBrokerMetadataNotExist:
 		return kindOf(request) == RejectedQuery && request != protocol.GetConsumerListByGroup
 	case protocol.SystemError: // Java's code for a query that finds nothing
-		return kindOf(request) == RejectedQuery && containsAny(resp.Remark, "not exist", "not online", "no consumer", "not find")
+		return kindOf(request) == RejectedQuery && cause == failure.NotFound
 	case protocol.InvalidParameter: // a producer reports a transaction whose outcome it does not know yet
-		return request == protocol.EndTransaction && strings.HasPrefix(resp.Remark, "commitOrRollback=0:")
+		return request == protocol.EndTransaction && rpc.IntField(req, "commitOrRollback") == int64(protocol.TransactionUnknown)
 	}
 	return false
 }
 
 // ResponseEvent describes a response that is not normal. admitted is false if the request did not reach its handler.
-func ResponseEvent(req, resp *protocol.Command, admitted bool) Event {
+func ResponseEvent(req, resp *protocol.Command, cause failure.Cause, admitted bool) Event {
 	field := func(key string) string {
 		value, _ := req.Field(key)
 		return value
 	}
 	e := Event{
-		Kind: kindOf(req.Code), Request: protocol.RequestName(req.Code), Cause: causeOf(resp, admitted), Reason: resp.Remark,
+		Kind: kindOf(req.Code), Request: protocol.RequestName(req.Code), Cause: causeOf(resp.Code, cause, admitted), Failure: cause, Reason: resp.Remark,
 		Topic: field("topic"), Group: cmp.Or(field("consumerGroup"), field("group")), Texts: textsOf(req), Admitted: admitted,
 		Oneway: req.IsOneway(),
 	}
@@ -156,37 +154,47 @@ func (e *Event) ClassifyRead(lasting bool) {
 	}
 }
 
-// causeOf classifies a response. Java's response codes have several causes each, so the remark also counts.
-func causeOf(resp *protocol.Command, admitted bool) string {
-	_, storeError, _ := strings.Cut(resp.Remark, "The cause: ")
-	switch code := resp.Code; {
-	case !admitted && (code == protocol.NoPermission || strings.Contains(resp.Remark, "AclException")): // ACL 1.0 responds with SystemError
+// causeOf returns the Cause of a Rejection, from the error's own cause or else from the response code.
+func causeOf(code int32, cause failure.Cause, admitted bool) string {
+	switch cause {
+	case failure.Denied:
 		return CauseACL
-	case code == protocol.NoPermission, strings.HasPrefix(resp.Remark, "The broker does not support consumer to filter"):
+	case failure.FilterDisabled:
 		return CausePermission
-	case code == protocol.TopicNotExist:
-		return CauseNoTopic
-	case code == protocol.SubscriptionGroupNotExist:
-		return CauseNoGroup
-	case code == protocol.MessageIllegal, code == protocol.InvalidParameter, code == protocol.SubscriptionParseFailed:
-		return CauseInvalid
-	case code == protocol.RequestCodeNotSupported:
-		return CauseUnsupported
-	case code == protocol.FlushDiskTimeout:
-		return CauseFlush
-	case strings.HasPrefix(resp.Remark, "[LIMIT]"):
+	case failure.RateLimit:
 		return CauseRateLimit
-	case strings.Contains(resp.Remark, DuplicateMaster):
+	case failure.DuplicateMaster:
 		return CauseDuplicate
-	case containsAny(storeError, "diskSpaceWarningLevelRatio", "no space left"):
+	case failure.DiskFull:
 		return CauseDiskFull
-	case code == protocol.FlushSlaveTimeout, code == protocol.SlaveNotAvailable, storeError == "" && containsAny(resp.Remark, "replicas", "quorum"):
+	case failure.Replicas:
 		return CauseReplicas
-	case strings.HasPrefix(resp.Remark, "the request is for broker "): // a slave with another brokerName gets SYSTEM_BUSY
+	case failure.NotServed:
+		return CauseUnavailable
+	case failure.OtherBroker: // a slave with another brokerName gets SYSTEM_BUSY
 		return CauseOther
-	case code == protocol.SystemBusy && !strings.HasPrefix(resp.Remark, "[REJECTREQUEST]"), code == protocol.PollingFull:
+	}
+	switch code {
+	case protocol.NoPermission:
+		if !admitted {
+			return CauseACL
+		}
+		return CausePermission
+	case protocol.TopicNotExist:
+		return CauseNoTopic
+	case protocol.SubscriptionGroupNotExist:
+		return CauseNoGroup
+	case protocol.MessageIllegal, protocol.InvalidParameter, protocol.SubscriptionParseFailed:
+		return CauseInvalid
+	case protocol.RequestCodeNotSupported:
+		return CauseUnsupported
+	case protocol.FlushDiskTimeout:
+		return CauseFlush
+	case protocol.FlushSlaveTimeout, protocol.SlaveNotAvailable, protocol.ControllerInvalidReplicas, protocol.ControllerBrokerNotAlive:
+		return CauseReplicas
+	case protocol.SystemBusy, protocol.PollingFull:
 		return CauseBusy
-	case code == protocol.SystemBusy, code == protocol.ServiceNotAvailable:
+	case protocol.ServiceNotAvailable:
 		return CauseUnavailable
 	}
 	return CauseOther

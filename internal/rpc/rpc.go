@@ -10,17 +10,18 @@ import (
 	"strconv"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
 // Check wraps a call, as in Check(client.Call(ctx, addr, req)). It returns a *protocol.Error if the response code is not
-// SUCCESS. A handler that returns this error, wrapped or not, passes the code and the remark on to its own client.
+// SUCCESS. A handler that returns this error, wrapped or not, passes the code, the remark and the cause on.
 func Check(resp *protocol.Command, err error) (*protocol.Command, error) {
 	if err != nil {
 		return nil, err
 	}
 	if resp.Code != protocol.Success {
-		return nil, &protocol.Error{Code: resp.Code, Remark: resp.Remark}
+		return nil, failure.OfResponse(resp).Wrap(&protocol.Error{Code: resp.Code, Remark: resp.Remark})
 	}
 	return resp, nil
 }
@@ -61,17 +62,10 @@ func DecodeBody(req *protocol.Command, into any) error {
 	return nil
 }
 
-// FromJava4 reports whether a request comes from a Java client before 5.0.0. These take any error response to
-// QUERY_CONSUMER_OFFSET for "no offset", and then skip or replay the queue.
+// FromJava4 reports whether a request comes from a Java client before 5.0.0.
 func FromJava4(req *protocol.Command) bool {
 	const version500 = 413
 	return req.Language == protocol.LangJava && req.Version < version500
-}
-
-// RepeatsOffsetQuery reports whether a request is a QUERY_CONSUMER_OFFSET whose client repeats it after an error response. Only
-// Java 5 is known to do so.
-func RepeatsOffsetQuery(req *protocol.Command) bool {
-	return req.Code == protocol.QueryConsumerOffset && req.Language == protocol.LangJava && !FromJava4(req)
 }
 
 // SetBrokerName names the Broker that a request is for, so that another one that has taken over its address rejects it.

@@ -5,8 +5,7 @@
 package rpc
 
 import (
-	"strings"
-
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 )
 
@@ -18,7 +17,7 @@ func (e NotSentError) Unwrap() error { return e.Err }
 
 // RejectedUnread reports whether a Broker has rejected a request before serving it, as a slave or a stopping Broker does.
 func RejectedUnread(resp *protocol.Command) bool {
-	return resp.Code == protocol.GoAway || resp.Code == protocol.SystemBusy && strings.HasPrefix(resp.Remark, "[REJECTREQUEST]")
+	return resp.Code == protocol.GoAway || (resp.Code == protocol.SystemBusy && failure.OfResponse(resp) == failure.NotServed)
 }
 
 // ExtAwaitDisk marks a send by which a Broker passes on a message that it then drops. With SYNC_FLUSH the response waits for

@@ -55,6 +55,7 @@ var ours = map[string][]string{
 	"broker/internal":       {"access", "compat", "protocol", "remoting", "certs", "store", "vfs", "table", "limit", "link", "broker", "internal/settings", "internal/publish", "internal/inneruser", "internal/attribute"},
 	"internal/publish":      {"compat", "protocol"},
 	"internal/diagnostics":  {"protocol"},
+	"internal/failure":      {"protocol"},
 	"internal/timeseries":   {},
 	"internal/queuemap":     {"compat"},
 	"internal/memlimit":     {},
@@ -87,7 +88,7 @@ var ours = map[string][]string{
 }
 
 // everywhere may be imported by any of our packages.
-var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/memlimit", "internal/hold", "internal/rocksdb/pending", "internal/clientrelay"}
+var everywhere = []string{"internal/run", "internal/invariant", "internal/metrics", "internal/notify", "internal/pairs", "internal/ttlcache", "internal/rpc", "internal/failure", "internal/diagnostics", "internal/timeseries", "internal/queuemap", "internal/minheap", "internal/memlimit", "internal/hold", "internal/rocksdb/pending", "internal/clientrelay"}
 
 // libraries that only the named folders may import.
 var libraries = map[string][]string{

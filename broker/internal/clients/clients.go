@@ -19,6 +19,7 @@ import (
 	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/internal/run"
 	"rocketd/internal/ttlcache"
 	"rocketd/protocol"
@@ -198,7 +199,7 @@ func (m *Manager) ConsumerList(_ context.Context, c *remoting.Call, req *protoco
 	}
 	group, ok := m.Consumers.Group(req.ConsumerGroup)
 	if !ok {
-		return &protocol.Empty{}, protocol.Errorf(protocol.SystemError, "no consumer for this group, %s", req.ConsumerGroup)
+		return &protocol.Empty{}, failure.NotFound.Errorf(protocol.SystemError, "no consumer for this group, %s", req.ConsumerGroup)
 	}
 	return &protocol.Empty{}, c.SetJSONBody(protocol.ConsumerList{ConsumerIDList: group.ClientIDs()})
 }

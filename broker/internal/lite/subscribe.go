@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -65,7 +66,7 @@ func (s *Service) checkParent(name string) (*protocol.TopicConfig, error) {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "Topic [%.255s] not exist.", name)
 	}
 	if !isParent(cfg) {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "the topic %s has no lite topics: it needs the attribute message.type=LITE", name)
+		return nil, failure.MessageType.Errorf(protocol.InvalidParameter, "the topic %s has no lite topics: it needs the attribute message.type=LITE", name)
 	}
 	return cfg, nil
 }

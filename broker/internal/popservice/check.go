@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -66,7 +67,7 @@ func (s *Service) checkAllowed(group, topic string, bornMs, pollMs int64) error 
 	case s.nowMs()-bornMs-pollMs > maxLateness.Milliseconds():
 		return protocol.Errorf(protocol.PollingTimeout, "the broker[%s] pop message is timeout too much", cfg.BrokerIP1)
 	case cfg.BrokerPermission&protocol.PermRead == 0:
-		return s.Reject(group, topic, protocol.Errorf(protocol.NoPermission, "the broker[%s] pop message is forbidden", cfg.BrokerIP1),
+		return s.Reject(group, topic, failure.BrokerPermission.Errorf(protocol.NoPermission, "the broker[%s] pop message is forbidden", cfg.BrokerIP1),
 			"brokerPermission=6 allows them")
 	}
 	return nil
@@ -79,7 +80,7 @@ func (s *Service) checkAccess(c *remoting.Call, groupName, topicName string, que
 		return nil, rpc.TopicNotExist(topicName)
 	}
 	if topic.Perm&protocol.PermRead == 0 {
-		return nil, s.Reject(groupName, topicName, protocol.Errorf(protocol.NoPermission, "the topic[%s] peeking message is forbidden", topicName),
+		return nil, s.Reject(groupName, topicName, failure.TopicPermission.Errorf(protocol.NoPermission, "the topic[%s] peeking message is forbidden", topicName),
 			"mqadmin updateTopicPerm -p 6 makes the topic readable")
 	}
 	if queueID >= topic.ReadQueueNums {
@@ -91,7 +92,7 @@ func (s *Service) checkAccess(c *remoting.Call, groupName, topicName string, que
 			"mqadmin updateSubGroup creates the group")
 	}
 	if !group.ConsumeEnable {
-		return nil, s.Reject(groupName, topicName, protocol.Errorf(protocol.NoPermission, "subscription group no permission, %s", groupName),
+		return nil, s.Reject(groupName, topicName, failure.ConsumeDisabled.Errorf(protocol.NoPermission, "subscription group no permission, %s", groupName),
 			"mqadmin updateSubGroup --keep -s true lets the group consume")
 	}
 	return topic, nil
@@ -102,7 +103,7 @@ func (s *Service) checkPeek(c *remoting.Call, group, topic string, queueID int32
 		return nil, err
 	}
 	if cfg := s.Config(); cfg.BrokerPermission&protocol.PermRead == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "the broker[%s] peeking message is forbidden", cfg.BrokerIP1)
+		return nil, failure.BrokerPermission.Errorf(protocol.NoPermission, "the broker[%s] peeking message is forbidden", cfg.BrokerIP1)
 	}
 	return s.checkAccess(c, group, topic, queueID)
 }

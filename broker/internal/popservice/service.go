@@ -95,7 +95,7 @@ type Deps struct {
 
 	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group
 	// Reject logs a rejected pop with its remedy, and returns err.
-	Reject       func(group, topic string, err *protocol.Error, remedy string) error
+	Reject       func(group, topic string, err error, remedy string) error
 	Filter       func(h *protocol.PopHeader) (Filter, error)
 	MatchArrival func(Filter) func(store.Arrival) bool // builds the filter that wakes a parked pop; nil matches all
 	PutError     func(err error) error                 // converts a failed write into the client's error

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/longpoll"
+	"rocketd/internal/failure"
 	"rocketd/internal/metrics"
 	"rocketd/limit"
 	"rocketd/protocol"
@@ -120,7 +121,7 @@ func (l *Limits) admit(c *remoting.Call, limiter *limit.Limiter, topic, group st
 		}
 		return nil
 	}
-	busy := &protocol.Error{Code: protocol.SystemBusy, Remark: limiter.Why(&who, turn)}
+	busy := failure.RateLimit.Errorf(protocol.SystemBusy, "%s", limiter.Why(&who, turn))
 	if c.Request().IsOneway() || !l.delay(c, RejectionDelay, func() { c.Reply(nil, busy) }) {
 		return busy
 	}

@@ -20,6 +20,7 @@ import (
 	"rocketd/broker/durable"
 	"rocketd/broker/election"
 	"rocketd/broker/ha"
+	"rocketd/internal/failure"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/store"
@@ -88,7 +89,7 @@ func (r *electedMaster) CheckReadable() error {
 	case <-r.online:
 		return nil
 	default:
-		return protocol.Errorf(protocol.SystemBusy, "this broker has just been elected master and waits for its in-sync replicas to catch up")
+		return failure.Replicas.Errorf(protocol.SystemBusy, "this broker has just been elected master and waits for its in-sync replicas to catch up")
 	}
 }
 
@@ -102,7 +103,7 @@ func (r *electedMaster) CheckWritable() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.set.committed) < r.epoch.mode.minInSync() {
-		return protocol.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
+		return failure.Replicas.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func (m *Manager) CheckStillMaster() error {
 	ctx, cancel := clockwork.WithTimeout(context.Background(), m.Clock, confirmWait)
 	defer cancel()
 	if m.awaitVersion(ctx, m.versions.increment()) != nil {
-		return protocol.Errorf(protocol.SystemBusy, "the in-sync replicas have not confirmed that this broker is still their master")
+		return failure.Replicas.Errorf(protocol.SystemBusy, "the in-sync replicas have not confirmed that this broker is still their master")
 	}
 	return nil
 }

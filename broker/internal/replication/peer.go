@@ -11,12 +11,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"rocketd/broker/election"
 	"rocketd/broker/ha"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/failure"
 	"rocketd/internal/queuemap"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
@@ -31,9 +31,6 @@ var (
 		"stop both, move the master's store away, and start this broker as the master and the other one as its slave")
 	errGap = errors.New("the master has deleted messages that this broker has not replicated yet: stop this broker, move its store away and restart it")
 )
-
-// noRecordRemark starts the remark of VIEW_MESSAGE_BY_ID, in Java too, for an offset at which no message starts.
-const noRecordRemark = "can not find message by the offset, "
 
 func request(code int32) *protocol.Command { return protocol.NewRequest[protocol.Empty](code, nil) }
 
@@ -150,7 +147,7 @@ func (n *node) warnOfMissingLightOffsets(master *store.Master) {
 // there, because a record contains its store time and host.
 func (n *node) hasRecord(ctx context.Context, addr string, record []byte, phyOffset int64) (bool, error) {
 	theirs, err := n.fetch(ctx, addr, protocol.NewRequest(protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: phyOffset}))
-	if err != nil && !strings.Contains(err.Error(), noRecordRemark) {
+	if err != nil && failure.Of(err) != failure.NotFound {
 		return false, err // a master that is busy or cannot read its disk may still have the record
 	}
 	return err == nil && bytes.Equal(record, theirs), nil

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 
+	"rocketd/internal/failure"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
 )
@@ -48,7 +49,7 @@ func (n *node) checkPeerName(ctx context.Context, addr string) error {
 // out yet. SYSTEM_BUSY is the only code after which a slave does not fetch the tables.
 func (n *node) checkPollName(req *protocol.Command) error {
 	if name, _ := req.Field("bname"); n.isOtherGroup(name) {
-		return protocol.Errorf(protocol.SystemBusy, "the request is for broker %.254s, but this is %s", name, n.cfg.BrokerName)
+		return failure.OtherBroker.Errorf(protocol.SystemBusy, "the request is for broker %.254s, but this is %s", name, n.cfg.BrokerName)
 	}
 	return nil
 }

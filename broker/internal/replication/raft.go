@@ -13,6 +13,7 @@ import (
 
 	"rocketd/broker/election"
 	"rocketd/broker/ha"
+	"rocketd/internal/failure"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/store"
@@ -54,9 +55,9 @@ func (r *raftMode) keepsLagging(_ []int64, elapsed time.Duration) bool {
 func (r *raftMode) checkLeads(blocked bool) error {
 	switch {
 	case !r.epoch.voter.Leads():
-		return protocol.Errorf(protocol.ServiceNotAvailable, "the master has lost its Raft quorum")
+		return failure.Replicas.Errorf(protocol.ServiceNotAvailable, "the master has lost its Raft quorum")
 	case blocked:
-		return protocol.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
+		return failure.Replicas.Errorf(protocol.ServiceNotAvailable, tooFewInSync)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"rocketd/broker/ha"
+	"rocketd/internal/failure"
 	"rocketd/internal/notify"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -125,7 +126,7 @@ func (s *slave) CheckReadable() error {
 }
 
 func (s *slave) CheckWritable() error {
-	return protocol.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, start flow control for a while")
+	return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, start flow control for a while")
 }
 
 func (s *slave) onArrival(a store.Arrival) {

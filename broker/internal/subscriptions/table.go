@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"rocketd/internal/diagnostics"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -319,10 +320,11 @@ func (t *Table) Own(peer uint64, h *protocol.PullHeader) (*protocol.Subscription
 	}
 	switch {
 	case s == nil:
-		return nil, protocol.Errorf(protocol.SubscriptionNotExist, "the consumer's subscription not exist: with subscription.hold, each connection must send its own heartbeat")
+		return nil, failure.OtherSubscription.Errorf(protocol.SubscriptionNotExist,
+			"the consumer's subscription not exist: with subscription.hold, each connection must send its own heartbeat")
 	case h.SubVersion > s.declared.SubVersion, h.SubVersion != 0 && h.SubVersion < s.since: // the Go client always sends 0
 		g.members[peer].outdated.Store(true) // a V2 heartbeat omits subscriptions of which only the version has changed
-		return nil, protocol.Errorf(protocol.SubscriptionNotLatest, "the consumer's subscription not latest")
+		return nil, failure.OtherSubscription.Errorf(protocol.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return s.declared, nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"rocketd/access"
 	"rocketd/internal/clientrelay"
+	"rocketd/internal/failure"
 	"rocketd/internal/notify"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -180,6 +181,8 @@ func (g *Gate) Intercept(ctx context.Context, c *remoting.Call) error {
 	case g.IsMaster:
 		return g.hold(ctx, c)
 	}
+	ctx, cancel := clientrelay.WithOffsetQueryTimeout(ctx, g.Clock, c.Request())
+	defer cancel()
 	return g.relay(ctx, c)
 }
 
@@ -250,7 +253,7 @@ func complete() error { return remoting.Detach(func() (any, error) { return nil,
 
 func notServed(c *remoting.Call) error {
 	c.SetField(notServedField, "true")
-	return protocol.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, the master of this replica group is changing")
+	return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, the master of this replica group is changing")
 }
 
 // NotServed reports whether a request has had no effect, because the master is changing.

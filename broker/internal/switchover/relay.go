@@ -17,7 +17,6 @@ import (
 
 	"rocketd/access"
 	"rocketd/internal/clientrelay"
-	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -86,8 +85,8 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
 	}
 	switch resp, err := g.deliver(ctx, s, &r, false); {
-	case err == nil && resp.Code == protocol.NoPermission && r.cmd.Code == protocol.QueryConsumerOffset:
-		return nil // a policy excludes this slave's address, and Java 4.x would take the error for a missing offset
+	case err != nil && !errors.Is(err, errDraining) && clientrelay.RepeatsOffsetQuery(c.Request()):
+		return notServed(c) // C++ would take a closed connection for a missing offset
 	case err == nil:
 		clientrelay.CopyResponse(c, resp)
 		return complete()
@@ -104,11 +103,11 @@ func (g *Gate) relay(ctx context.Context, c *remoting.Call) error {
 	}
 }
 
-// withoutMaster leaves a request to this slave's handler, except a Java 5 consumer's offset query: a slave that is out of sync
-// can have an offset of a topic that was deleted since, at which the consumer would skip messages. Other clients would take a
+// withoutMaster leaves a request to this slave's handler, except a consumer's offset query: a slave that is out of sync
+// can have an offset of a topic that was deleted since, at which the consumer would skip messages. An unknown client could take a
 // rejection for a missing offset.
 func withoutMaster(c *remoting.Call) error {
-	if rpc.RepeatsOffsetQuery(c.Request()) {
+	if clientrelay.RepeatsOffsetQuery(c.Request()) {
 		return notServed(c)
 	}
 	return nil

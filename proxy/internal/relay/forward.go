@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/rpc"
 	"rocketd/internal/run"
 	"rocketd/protocol"
@@ -56,6 +57,8 @@ func serve[H any](s *Server, h handler[H]) remoting.Handler[H, protocol.Empty] {
 		if c.Request().IsOneway() {
 			ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
 		}
+		ctx, cancel := clientrelay.WithOffsetQueryTimeout(ctx, s.cfg.Clock, &r.cmd)
+		defer cancel()
 		resp, err := h(ctx, r, header)
 		return &protocol.Empty{}, respond(c, resp, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"strings"
 
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/publish"
 	"rocketd/internal/rpc"
 	"rocketd/protocol"
@@ -21,7 +22,7 @@ import (
 var noEstimate = remoting.WithMemoryEstimate(nil)
 
 func (s *Server) requests() *remoting.Mux {
-	m := remoting.NewMux(s.cfg.Log, remoting.WithCheck(s.checkAccess), remoting.WithFailureHook(s.adaptFailure), remoting.WithRejections(s.cfg.Rejections))
+	m := remoting.NewMux(s.cfg.Log, remoting.WithCheck(s.checkAccess), clientrelay.AdaptFailures(s.cfg.Log), remoting.WithRejections(s.cfg.Rejections))
 	lane := remoting.NewLane("relay", 0, false) // limited by admit
 	inline := remoting.NewLane("relayInOrder", 0, true)
 	v2 := remoting.Keys("v2")
@@ -54,7 +55,7 @@ func (s *Server) requests() *remoting.Mux {
 	remoting.Handle(m, protocol.GetMaxOffset, lane, serve(s, forward[protocol.GetMaxOffsetHeader]), remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.GetMinOffset, lane, serve(s, forward[protocol.GetMinOffsetHeader]), remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.SearchOffsetByTimestamp, lane, serve(s, forward[protocol.SearchOffsetHeader]), remoting.Needs(protocol.Sub|protocol.Get))
-	remoting.Handle(m, protocol.QueryConsumerOffset, inline, inOrder(s, queryOffset), remoting.Needs(protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.QueryConsumerOffset, inline, inOrder(s, forward[protocol.QueryConsumerOffsetHeader]), remoting.Needs(protocol.Sub|protocol.Get))
 	remoting.Handle(m, protocol.UpdateConsumerOffset, inline, inOrder(s, forward[protocol.UpdateConsumerOffsetHeader]), remoting.Needs(protocol.Sub|protocol.Update))
 	remoting.Handle(m, protocol.LockBatchMQ, inline, inOrder(s, lock), remoting.NeedsBy(inBody(lockNeeds)))
 	remoting.Handle(m, protocol.UnlockBatchMQ, inline, inOrder(s, lock), remoting.NeedsBy(inBody(lockNeeds)))

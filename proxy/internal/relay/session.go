@@ -153,7 +153,6 @@ func respond(c *remoting.Call, resp *protocol.Command, err error) error {
 	if err != nil {
 		return err
 	}
-	c.Note = brokerResponse{}
 	clientrelay.CopyResponse(c, resp)
 	return nil
 }
