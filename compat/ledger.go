@@ -30,7 +30,7 @@ type Entry struct {
 	Codes  []int32
 }
 
-// Ledger lists the known differences from Apache RocketMQ. `rocketd migrate check` prints an entry if the first
-// sentence of its description names a key that the checked configuration sets.
+// Ledger lists the known differences from Apache RocketMQ. The rules in internal/differences decide which of them
+// `rocketd migrate check` prints.
 var Ledger = slices.Concat(unsupportedLedger, clientLedger, grpcLedger, liteLedger, storeLedger, replicationLedger, accessLedger,
-	controllerLedger, dledgerLedger, configLedger, adminLedger)
+	controllerLedger, dledgerLedger, configLedger, adminLedger, java4Ledger)

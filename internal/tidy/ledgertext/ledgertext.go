@@ -49,6 +49,7 @@ var sections = []struct {
 	{"Administration and queries", []string{"admin", "query"}},
 	{"Metrics", []string{"metrics"}},
 	{"Remoting protocol and TLS", []string{"remoting", "protocol", "json", "relay"}},
+	{"Further differences from Apache RocketMQ 4.9", []string{"java4"}},
 }
 
 // Markdown returns the text of LEDGER.md. It fails if a notable ID is unknown or an entry's area has no section.

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// ledger_java4.go: the ledger's entries for behavior that rocketd shares with Apache RocketMQ 5.5.1, but not with 4.9.
+
+package compat
+
+var java4Ledger = []Entry{
+	{"java4-sync-master", "java4", Deliberate,
+		"A SYNC_MASTER waits for a slave only with inSyncReplicas=2 or more, and warns at startup if the key is not set. 4.9 always waits.",
+		"Same as 5.x, where a SYNC_MASTER can run without a slave.", nil},
+	{"java4-slave-down", "java4", Deliberate,
+		"A send that waits for a slave which is down gets FLUSH_SLAVE_TIMEOUT after slaveTimeout. 4.9 returns SLAVE_NOT_AVAILABLE at once, " +
+			"also if the slave lags by haSlaveFallbehindMax. Both store the message.",
+		"Same as 5.x: the send succeeds if the slave returns in time.", nil},
+	{"java4-slave-read", "java4", Deliberate,
+		"A slave serves pulls only with slaveReadEnable or enableSlaveActingMaster, and warns at startup if neither is set. 4.9 always serves them.",
+		"Same as 5.x. A consumer can skip messages after reading from a slave that has missed a topic's re-creation.", nil},
+	{"java4-txn-interval", "java4", Deliberate,
+		"transactionCheckInterval defaults to 30 s, and to 60 s in 4.9, so an open transaction reaches transactionCheckMax in half the time.",
+		"Same as 5.x.", nil},
+	{"java4-reset", "java4", Deliberate,
+		"The Broker resets offsets itself, and also moves them forward without force. 4.9 sends them to the connected consumers.",
+		"Same as 5.x. useServerSideResetOffset=false restores the behavior of 4.9.", nil},
+	{"java4-search-offset", "java4", Deliberate,
+		"A search by time returns the first message at or after that time, or the end of the queue. 4.9 returns the nearest message.",
+		"Same as 5.x.", nil},
+	{"java4-ordered-retry", "java4", Deliberate,
+		"A message that a client sends to a retry topic becomes a dead letter if the group holds a queue lock, or if its reconsume times " +
+			"exceed the limit. In 4.9 it does when they reach the limit.",
+		"Same as 5.x: a later retry would be out of order.", nil},
+}
