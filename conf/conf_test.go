@@ -46,7 +46,8 @@ type storeConfig struct {
 }
 
 type replicaConfig struct {
-	InSync int `conf:"inSyncReplicas"`
+	InSync    int  `conf:"inSyncReplicas"`
+	SlaveRead bool `conf:"slaveReadEnable"`
 }
 
 func mustWrite(t *testing.T, text string) string {

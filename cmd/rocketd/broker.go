@@ -21,11 +21,13 @@ import (
 	"rocketd/internal/archive/s3"
 	_ "rocketd/internal/archive/zstd"
 	"rocketd/internal/convert"
+	"rocketd/internal/differences"
 	"rocketd/internal/resources"
 	"rocketd/internal/run"
 	"rocketd/namesrv"
 	"rocketd/proxy"
 	"rocketd/store"
+	"rocketd/vfs"
 	"rocketd/web"
 )
 
@@ -83,6 +85,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 	if err != nil {
 		return err
 	}
+	p.warnAll(differences.StartWarnings(o.describeBroker(cfg, vfs.OS)))
 	return p.run(func(ctx context.Context) error {
 		if cfg.LightQueuesEnabled() && os.Getenv("GOGC") == "" {
 			run.Spawn("limit heap growth", func() { limitHeapGrowth(ctx) })

@@ -21,6 +21,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/overlay"
 	"rocketd/internal/run"
 	"rocketd/store"
@@ -171,8 +172,8 @@ func (l *idleListener) Addr() net.Addr            { return l.addr }
 // Write receives the JSON events of the server log and keeps the warnings and the ignored keys.
 func (d *dryRun) Write(event []byte) (int, error) {
 	var known struct {
-		Level, Message string
-		Keys           []string
+		Level, Message, Cause string
+		Keys                  []string
 	}
 	var fields map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal(event, &known), json.Unmarshal(event, &fields)); err != nil {
@@ -190,6 +191,7 @@ func (d *dryRun) Write(event []byte) (int, error) {
 	case strings.HasPrefix(known.Message, "ignored"):
 		d.ignored = append(d.ignored, known.Keys...)
 	case known.Level != "warn" && known.Level != "error", isClosed(d.ready), strings.Contains(text, errNoNetwork.Error()):
+	case d.storeLocked && known.Cause == diagnostics.CausePossibleLoss: // the abort file of a running Broker indicates no crash
 	case d.ready == nil:
 		d.warnings = append(d.warnings, text)
 	default:

@@ -29,8 +29,8 @@ server, so the Java Broker can keep running. Run it on the Broker's machine, as 
 the options and environment (ROCKETMQ_HOME, NAMESRV_ADDR, JAVA_OPT) that you will give to mqbroker.
 
 Exit code 0 means that mqbroker will start once the Java Broker has stopped; 1 means that it will not, that it would
-find no store, or that the check could not be completed. Busy ports are attributed to the running Broker, so repeat the
-check after stopping it.`
+find no store, that a 4.x master would lose its synchronous replication, or that the check could not be completed. Busy
+ports are attributed to the running Broker, so repeat the check after stopping it.`
 
 func migrateCommand() *cobra.Command {
 	var o options
@@ -64,15 +64,16 @@ func migrateCommand() *cobra.Command {
 
 // migrationReport is the result of `migrate check`.
 type migrationReport struct {
-	file, store string
-	storeState  string
-	problems    []string // errors that would keep the Broker from starting
-	incomplete  bool     // a problem has kept later checks from running
-	converted   []string // what the start would convert from RocksDB
-	warnings    []string
-	ignored     []string // configuration keys without effect
-	differences []string
-	unchecked   []string
+	file, store  string
+	storeState   string
+	problems     []string // errors that would keep the Broker from starting
+	incomplete   bool     // a problem has kept later checks from running
+	converted    []string // what the start would convert from RocksDB
+	warnings     []string
+	ignored      []string // configuration keys without effect
+	differences  []string
+	undetectable []string
+	unchecked    []string
 }
 
 func (r *migrationReport) print(w io.Writer) error {
@@ -89,6 +90,7 @@ func (r *migrationReport) print(w io.Writer) error {
 		section("Configuration keys without effect in rocketd", []string{strings.Join(r.ignored, ", ")})
 	}
 	section("Differences from Apache RocketMQ that concern this configuration (LEDGER.md lists all)", r.differences)
+	section("Differences that the check cannot detect", r.undetectable)
 	section("Not checked", r.unchecked)
 	var verdict error
 	switch {
@@ -126,30 +128,6 @@ var keyPattern = regexp.MustCompile(`[A-Za-z]\w*(?:\.\w+)*`)
 // keysIn returns the Broker configuration keys that occur in text, in order.
 func keysIn(text string) []string {
 	return slices.DeleteFunc(keyPattern.FindAllString(text, -1), func(word string) bool { return !settings.Has(&broker.Config{}, word) })
-}
-
-// identityKeys are set in nearly every broker.conf, so setting them does not make a LEDGER.md entry relevant.
-var identityKeys = []string{"brokerClusterName", "brokerName", "brokerId", "brokerIP1", "listenPort", "namesrvAddr", "storePathRootDir", "routes"}
-
-// differencesFor returns the LEDGER.md entries (differences from Apache RocketMQ) whose first sentence names a key that
-// the configuration file changes. It omits entries about parsing that file, which the warnings cover.
-func differencesFor(o *options, cfg *broker.Config) (texts []string) {
-	var keys []string
-	for key, value := range propertiesOf(o.file) {
-		if !slices.Contains(identityKeys, key) && (!settings.Has(cfg, key) && !settings.MeansOff(value) || differsFromDefault(cfg, key)) {
-			keys = append(keys, key)
-		}
-	}
-	for _, entry := range compat.Ledger {
-		if entry.Area == "conf" || entry.Area == "grpc" && !o.hasProxy() {
-			continue
-		}
-		subject, _, _ := strings.Cut(entry.What, ". ")
-		if slices.ContainsFunc(keyPattern.FindAllString(subject, -1), func(word string) bool { return slices.Contains(keys, word) }) {
-			texts = append(texts, entry.ID+": "+entry.What)
-		}
-	}
-	return texts
 }
 
 // propertiesOf returns the keys of a configuration file as Java reads them, including those that rocketd ignores.

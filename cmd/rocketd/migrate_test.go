@@ -143,6 +143,8 @@ func (in *installation) start(last string, args ...string) (out string, stop fun
 
 const segment = "store/commitlog/00000000000000131072"
 
+const lastSegment = "store/commitlog/00000000000000262144"
+
 func keys(lines string) func(*installation) {
 	return func(in *installation) { in.write("broker.conf", lines+"\n") }
 }
@@ -161,6 +163,11 @@ func remove(name string) func(*installation) {
 
 func truncate(name string) func(*installation) {
 	return func(in *installation) { require.NoError(in.t, os.Truncate(in.path(name), 4096)) }
+}
+
+// corruptLastSegment overwrites the header of a message that other messages follow.
+func corruptLastSegment(in *installation) {
+	require.NoError(in.t, vfs.OS.WriteFileAt(in.path(lastSegment), []byte("not a message"), 0))
 }
 
 func all(changes ...func(*installation)) func(*installation) {
@@ -236,6 +243,11 @@ const ownDLedgerPort = "enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerSelfId=
 
 func otherListenPort(in *installation) { keys(fmt.Sprint("listenPort=", freeBrokerPort(in.t)))(in) }
 
+func proxyWithDelayLevels(in *installation) {
+	grpc, remoting := portOf(testkit.FreeAddr(in.t)), portOf(testkit.FreeAddr(in.t))
+	in.write("conf/rmq-proxy.json", fmt.Sprintf(`{"useDelayLevel":true,"grpcServerPort":%d,"remotingListenPort":%d}`, grpc, remoting))
+}
+
 func danglingLink(name string) func(*installation) {
 	return func(in *installation) { replaceByLink(in.t, os.Symlink, in.path("unmounted/dir"), in.path(name)) }
 }
@@ -285,6 +297,9 @@ var setups = []struct {
 	{name: "LMQ", change: all(keys("enableLmq=true\nenableMultiDispatch=true"), remove("store/rocketd.mark"), files("store/config/lmqConsumerOffset.json", `{"offsetTable":{"a@b":{0:1}}}`))},
 	{name: "tiered storage", change: keys("messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore"), problems: []string{"messageStorePlugIn"}},
 	{name: "short segment", change: truncate(segment), problems: []string{segment}},
+	{name: "corrupt segment", change: all(corruptLastSegment, remove("store/rocketd.mark")), problems: []string{lastSegment}},
+	{name: "corrupt segment after a crash", change: all(corruptLastSegment, files("store/abort", "1"), remove("store/consumequeue")),
+		problems: []string{lastSegment}},
 	{name: "missing segment", change: remove(segment), problems: []string{"missing between them"}},
 	{name: "missing commit log", change: remove("store/commitlog"), problems: []string{"store/commitlog"}},
 	{name: "metadata", change: brokenTopics, problems: []string{"topics.json"}},
@@ -303,6 +318,7 @@ var setups = []struct {
 	{name: "RocksDB users", change: javaUser, prints: "RocksDB data that the first start converts:\n  - users: 1\n  - ACLs: 0\n  - disk space: 1 MiB\n"},
 	{name: "route", change: keys("routes=none.conf"), problems: []string{"none.conf"}},
 	{name: "Proxy", change: files("conf/rmq-proxy.json", `{"authenticationEnabled":true}`), args: []string{"--enable-proxy"}, problems: []string{"rmq-proxy.json"}},
+	{name: "Proxy feature", change: proxyWithDelayLevels, args: []string{"--enable-proxy"}, prints: "useDelayLevel has no effect"},
 	{name: "everything", change: all(keys("authenticationEnable=true\nenableControllerMode=true\nfileReservedTime=-1\nbrokerPermission=9"), brokenACL, brokenTopics, brokenTimer,
 		truncate(segment), files("store/config/users/1.sst", "x", "store/batchconsumequeue/B/0/0", "x", "store/compaction/compactionLog/C/0/0", "x",
 			"store/config/topicQueueMapping.json", `{"topicQueueMappingInfoMap":{"S":{"bname":"a","hostedQueues":{0:[{"bname":"a","logicOffset":1000}]}}}}`)),
@@ -384,6 +400,20 @@ func TestMigrateCheckBesideARunningBroker(t *testing.T) {
 	_, problems = in.check()
 	require.Len(t, problems, 1)
 	require.Contains(t, problems[0], in.path("wrong"))
+}
+
+func TestMigrateCheckWarnsOfAPossibleLossOnlyAfterACrash(t *testing.T) {
+	in := newInstallation(t)
+	all(files("store/abort", "1"), remove("store/rocketd.mark"), remove("store/rocketd.queues"))(in) // as Java leaves its store
+	out, _ := in.check()
+	require.Contains(t, out, "possible-loss")
+
+	lock, err := vfs.OS.Lock(in.path("store/lock"))
+	require.NoError(t, err)
+	defer lock.Close()
+	out, _ = in.check()
+	require.Contains(t, out, "(in use by a running Broker)")
+	require.NotContains(t, out, "possible-loss")
 }
 
 func TestStartPrintsPortsBeforeTheBootLine(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"rocketd/conf"
 	"rocketd/internal/advice"
 	"rocketd/internal/convert"
+	"rocketd/internal/differences"
 	"rocketd/internal/dirlock"
 	"rocketd/internal/overlay"
 	"rocketd/internal/settings"
@@ -40,6 +41,7 @@ type migrationCheck struct {
 	p             *process
 	o             *options
 	cfg           broker.Config
+	facts         *differences.Broker // set by the first dry run
 	storeLocked   bool
 	queuesOmitted bool // the last dry run had only a part of the converted consume queues
 
@@ -64,7 +66,6 @@ func checkMigration(o *options, newStore bool) *migrationReport {
 	}
 	c.describeStore(newStore)
 	c.checkStoreDirectories()
-	c.differences = differencesFor(o, &c.cfg)
 	if c.cfg.ElectionVoters != "" {
 		c.unchecked = append(c.unchecked, "automatic failover: the Raft state, and whether a quorum of electionVoters is reachable")
 	}
@@ -80,6 +81,7 @@ func checkMigration(o *options, newStore bool) *migrationReport {
 			break
 		}
 	}
+	c.reportDifferences()
 	c.unchecked = append(c.unchecked, "whether the NameServers and other Brokers are reachable; the start does not depend on them",
 		"the older parts of the commit log, which the start does not read; `rocketd store check` reads all of a stopped store")
 	return &c.migrationReport
@@ -268,6 +270,7 @@ func (c *migrationCheck) start(alsoHidden ...string) (d *dryRun, assembled bool,
 		_ = vfs.WriteFile(d.fs, path.Join(c.store, "config", "discardRocksDBState"), nil) // at worst, the report has that problem too
 	}
 	cfg, convertErr := c.convert(d)
+	c.collectFacts(d)
 	b, err := d.assemble(c.p, c.o, cfg)
 	if err != nil {
 		return d, false, err

@@ -55,6 +55,8 @@ func TestMigrateCheckWhileJavaWrites(t *testing.T) {
 		}
 		require.NoError(t, <-done, "%s", out)
 		require.Contains(t, string(out), "(in use by a running Broker)")
+		require.NotContains(t, string(out), "possible-loss")
+		require.NotContains(t, string(out), "java4-")
 	}
 	want := java.records("Plain")
 	require.Len(t, want, sent)

@@ -78,6 +78,7 @@ var ours = map[string][]string{
 	"internal/archive/zstd": {"internal/archive"},
 	"internal/archive/s3":   {"internal/archive"},
 	"internal/faultydisk":   {"vfs"},
+	"internal/differences":  {"broker", "certs", "compat", "protocol/message", "store", "vfs", "internal/attribute", "internal/settings"},
 	"internal/dirlock":      {"vfs"},
 	"internal/overlay":      {"vfs"},
 	"internal/rocksdb":      {"compat", "vfs", "internal/rocksdb"},
