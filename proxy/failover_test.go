@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/access"
+	"rocketd/internal/diagnostics"
 	"rocketd/internal/rpc"
 	"rocketd/namesrv"
 	"rocketd/protocol"
@@ -40,13 +41,14 @@ type scriptedCluster struct {
 	*backend.Cluster
 	relay          *relaying.Server
 	limiter        *remoting.ConnLimiter
+	rejections     *diagnostics.Recorder
 	stopNameServer func()
 	lastEpoch      int
 }
 
 func withScriptedCluster(t *testing.T, test func(*testing.T, *scriptedCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &scriptedCluster{t: t}
+		c := &scriptedCluster{t: t, rejections: diagnostics.NewRecorder(clockwork.NewRealClock(), zerolog.Nop())}
 		c.startNameServer()
 		noGuard := func() *access.Guard { return nil }
 		c.Cluster = backend.NewCluster(backend.Config{
@@ -59,7 +61,7 @@ func withScriptedCluster(t *testing.T, test func(*testing.T, *scriptedCluster)) 
 		c.limiter = limits.Door
 		c.relay = relaying.New(relaying.Config{
 			Cluster: c.Cluster, Guard: noGuard, Clock: clockwork.NewRealClock(), CheckSend: func(context.Context, string, string) error { return nil },
-			Limiter: c.limiter,
+			Limiter: c.limiter, Rejections: c.rejections,
 		})
 		c.run(c.relay.Run)
 		test(t, c)
@@ -373,6 +375,17 @@ func TestAnIdleProducerRejoinsARestartedBroker(t *testing.T) {
 		b = c.startBroker("a", "a:1", 0)
 		time.Sleep(time.Second)
 		require.Len(t, b.requests(protocol.HeartBeat), 1)
+	})
+}
+
+// The Broker records its own rejections.
+func TestTheProxyDoesNotRecordAPullThatTheBrokerRejects(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		c.startBroker("a", "a:1", 0).slave.Store(true)
+		const pull = "bname=a consumerGroup=billing topic=orders queueId=0 queueOffset=0 maxMsgNums=1 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=0"
+		c.client().expect(protocol.SystemBusy, protocol.PullMessage, pull, "")
+		synctest.Wait()
+		require.Empty(t, c.rejections.Report())
 	})
 }
 

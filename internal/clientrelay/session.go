@@ -53,20 +53,16 @@ func (s *Session) Close() {
 }
 
 // Park runs a long poll while its call is parked, so that it reserves no memory for its response. Instead the messages are
-// dropped if the client does not read its responses; the Broker delivers them again. failed turns an error of poll into the
-// result of the call. The handler must return Park's result.
-func Park(c *remoting.Call, poll func() (*protocol.Command, error), failed func(error) error) error {
+// dropped if the client does not read its responses; the Broker delivers them again. respond turns the result of poll into
+// that of the call. The handler must return Park's result.
+func Park(c *remoting.Call, poll func() (*protocol.Command, error), respond func(*protocol.Command, error) error) error {
 	run.Spawn("relayed long poll", func() {
 		resp, err := poll()
 		c.Resume(func() (any, error) {
-			switch {
-			case err != nil:
-				return nil, failed(err)
-			case len(resp.Body) > 0 && c.Backlogged():
+			if err == nil && len(resp.Body) > 0 && c.Backlogged() {
 				return nil, &protocol.Error{Code: protocol.SystemBusy, Remark: remoting.Overload}
 			}
-			CopyResponse(c, resp)
-			return nil, nil
+			return nil, respond(resp, err)
 		})
 	})
 	return remoting.Parked

@@ -107,7 +107,11 @@ func withoutMaster(c *remoting.Call) error {
 func (g *Gate) relayPoll(ctx context.Context, c *remoting.Call, s *session, r *clientrelay.Request) error {
 	r.Cmd.Body = nil // no handler reads it, and no memory limit would count it
 	poll := func() (*protocol.Command, error) { return g.deliver(ctx, s, r, true) }
-	return clientrelay.Park(c, poll, func(err error) error {
+	return clientrelay.Park(c, poll, func(resp *protocol.Command, err error) error {
+		if err == nil {
+			clientrelay.CopyResponse(c, resp)
+			return nil
+		}
 		if errors.Is(err, errDraining) && c.Requeue(&r.Cmd) {
 			return nil
 		}

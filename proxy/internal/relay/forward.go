@@ -135,10 +135,10 @@ func (s *Server) longPoll(ctx context.Context, c *remoting.Call, pollMs int64) e
 		}
 		return r.toQueue(ctx, time.Duration(min(max(pollMs, 0), maxPollTime.Milliseconds()))*time.Millisecond+brokerTimeout)
 	}
-	return clientrelay.Park(c, poll, func(err error) error {
-		if s.draining.Err() != nil {
+	return clientrelay.Park(c, poll, func(resp *protocol.Command, err error) error {
+		if err != nil && s.draining.Err() != nil {
 			err = protocol.Errorf(protocol.ServiceNotAvailable, "the Proxy is shutting down")
 		}
-		return err
+		return respond(c, resp, err)
 	})
 }
