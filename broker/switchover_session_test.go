@@ -116,6 +116,24 @@ func TestIdleClientsAreRegisteredWithTheNextMaster(t *testing.T) {
 	})
 }
 
+func TestAHandedOverConsumerCanUnregisterWithEitherBroker(t *testing.T) {
+	inElectedModes(t, func(*Config) {}, func(t *testing.T, g *memberGroup, elect func(int64)) {
+		first := g.master("<one>")
+		stale := g.staleClient(first, nil)
+		stale.join("stale", "G")
+		g.staleClient(first, nil).join("moved", "G")
+		g.staleClient(first, nil).join("stays", "G")
+		elect(2)
+		time.Sleep(time.Second)
+		moved := g.staleClient(g.members[1], nil)
+		members := func() string { return string(moved.call(protocol.GetConsumerListByGroup, "consumerGroup=G", "").Body) }
+		require.JSONEq(t, `{"consumerIdList":["moved","stale","stays"]}`, members())
+		require.Equal(t, protocol.Success, stale.call(protocol.UnregisterClient, "clientID=stale consumerGroup=G", "").Code)
+		require.Equal(t, protocol.Success, moved.call(protocol.UnregisterClient, "clientID=moved consumerGroup=G", "").Code)
+		require.JSONEq(t, `{"consumerIdList":["stays"]}`, members())
+	})
+}
+
 func TestASlaveKeepsCommitsInOrderOverASlowLink(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Second) }) // the slow links deliver their last bytes

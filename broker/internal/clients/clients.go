@@ -182,13 +182,34 @@ func (m *Manager) Unregister(_ context.Context, c *remoting.Call, req *protocol.
 		m.Producers.Unregister(req.ProducerGroup, c.Peer())
 		m.OnProducerLeft(c)
 	}
-	member := m.Consumers.Member(req.ConsumerGroup, c.PeerID())
-	if req.ConsumerGroup != "" && m.Consumers.Unregister(req.ConsumerGroup, c.Peer()) {
-		m.Subscriptions.Leave(req.ConsumerGroup, c.PeerID())
-		m.OnConsumerLeft(req.ConsumerGroup, member, true)
-		m.notifyChanged(req.ConsumerGroup)
+	if req.ConsumerGroup != "" {
+		m.unregisterRelayed(req.ConsumerGroup, m.clientOf(c, req.ClientID))
+		m.unregisterConsumer(req.ConsumerGroup, c.Peer())
 	}
 	return &protocol.Empty{}, nil
+}
+
+func (m *Manager) unregisterConsumer(group string, peer remoting.Peer) {
+	member := m.Consumers.Member(group, peer.ID())
+	if m.Consumers.Unregister(group, peer) {
+		m.Subscriptions.Leave(group, peer.ID())
+		m.OnConsumerLeft(group, member, true)
+		m.notifyChanged(group)
+	}
+}
+
+// unregisterRelayed removes the registrations that slaves have made for a consumer. The consumer unregisters only with the
+// Brokers in its route, which can lack a former master. Its queues would then have no consumer until channelExpiredTimeout.
+func (m *Manager) unregisterRelayed(group string, leaving session.Client) {
+	info, ok := m.Consumers.Group(group)
+	if !ok || leaving.Relayed {
+		return
+	}
+	for _, member := range info.Channels() {
+		if member.Relayed && member.ClientID == leaving.ClientID && member.User == leaving.User {
+			m.unregisterConsumer(group, member.Peer)
+		}
+	}
 }
 
 // ConsumerList serves GET_CONSUMER_LIST_BY_GROUP.
