@@ -3,11 +3,13 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/rpc"
 	"rocketd/internal/testkit"
 	"rocketd/protocol"
 )
@@ -46,6 +48,36 @@ func TestAPlannedSwitchHandsOverTheSubscriptions(t *testing.T) {
 		require.Equal(t, 1, pullTagA(g, master), "after a shutdown")
 		time.Sleep(holdGrace)
 		require.Equal(t, 2, pullTagA(g, master), "the other member has not returned")
+	})
+}
+
+// The master goes on learning subscriptions, so after its crash a slave with the list would skip their messages.
+func TestSlavesDropTheSubscriptionsOfAnAbortedTransfer(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMachines(t)
+		g.useController()
+		for _, m := range g.members {
+			m.configure = holdAllGroups
+			g.start(m)
+		}
+		g.awaitAllInSync()
+		master := g.master("<one>")
+		startHoldingGroup(g, master)
+		list := func() string {
+			snapshot, err := g.members[1].current.Load().subscriptions.Snapshot()
+			require.NoError(t, err)
+			return string(snapshot)
+		}
+		manager := master.current.Load().replication
+		var version protocol.DataVersion
+		manager.StampVersion(&version)
+		announcement := fmt.Sprintf("clusterName=DefaultCluster brokerName=broker-a designateElect=true brokerId=2 %s=%d", rpc.ExtHandover, version.StateVersion)
+		_, err := g.admin(master, protocol.ControllerElectMaster, announcement, "") // no election follows
+		require.NoError(t, err)
+		require.NotEmpty(t, list())
+		testkit.Eventually(t, func() bool { return !manager.HandingOver() }, "the master serves again")
+		time.Sleep(200 * time.Millisecond)
+		require.Empty(t, list())
 	})
 }
 

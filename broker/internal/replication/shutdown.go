@@ -158,6 +158,7 @@ func (n *node) prepareTransfer(ctx context.Context) (finish func(timeout time.Du
 			return true
 		}
 		n.handover.resume()
+		n.versions.increment() // the slaves fetch the leases at once, and drop the list of subscriptions, which is no longer final
 		resumeClients()
 		return false
 	}
