@@ -80,6 +80,9 @@ func (c *client) sendCommand(cmd *v2.TelemetryCommand) error {
 	if out == nil {
 		return remoting.ErrClosed
 	}
+	if err := c.recheckStream(out); err != nil {
+		return err
+	}
 	cmd.Status = statusOK()
 	return out.put(cmd)
 }

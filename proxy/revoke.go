@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // revoke.go: repeats the access check of a receive call before it returns messages, and for as long as they are
-// renewed. Java checks only when the call arrives. Deviation: LEDGER.md, access-long-polls.
+// renewed, and that of a Telemetry stream before each command. Java checks only when a request arrives.
+// Deviation: LEDGER.md, access-long-polls.
 
 package proxy
 
@@ -35,3 +36,15 @@ func (r *receiveCall) rejectIfRevoked(ctx context.Context, found []delivery) err
 
 // isRevoked reports whether the client that is processing a message has lost access to it.
 func (h *heldMessage) isRevoked() bool { return h.recheck() != nil }
+
+// recheckStream returns an error if the credentials of a Telemetry stream, or the permissions for a consumer's settings,
+// have been revoked. A producer's permission is checked for each transaction, so that it keeps those of its other topics.
+func (c *client) recheckStream(out *outbox) error {
+	if c.server.guard() == nil {
+		return nil
+	}
+	if settings := c.currentSettings(); settings.GetSubscription() != nil {
+		return out.checkAccess(settingsCommand(settings))
+	}
+	return out.checkAccess(new(v2.TelemetryCommand))
+}

@@ -42,6 +42,8 @@ type outbox struct {
 	backlog backlog
 	reader  caller // the language and version of the client
 
+	checkAccess func(*v2.TelemetryCommand) error // with the credentials that opened the stream
+
 	repeatOnce sync.Once // starts client.repeatSettings
 
 	mu      sync.Mutex
@@ -124,6 +126,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	who := callerOf(ctx)
 	out := newOutbox(stream, who.conn.Backlog)
 	out.reader = caller{language: who.language, version: who.version}
+	out.checkAccess = func(cmd *v2.TelemetryCommand) error { return s.checkAccess(withCallerCopy(ctx), cmd) }
 	listener := s.register(s.client(ctx))
 	defer s.streamClosed(listener, out)
 	listener.setOutbox(out) // the Python client opens a new stream minutes before it sends its settings

@@ -98,6 +98,30 @@ func TestRejectedSettingsKeepAStreamThatTheClientWouldNotReopen(t *testing.T) {
 	})
 }
 
+func TestStreamWithARevokedPasswordGetsNoTransactionChecks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv, endpoint := securedShop(t, rmqtest.Config("transactionCheckInterval", "1000"), rmqtest.Config("transactionTimeOut", "1000"))
+		stream := dialAs(t, endpoint, "shop").openStream("DOTNET")
+		requireAnnounce(t, v2.Code_OK, stream, "orders")
+		admin := dialRemoting(t, srv.BrokerAddr(), "root", "pw")
+		admin.expect(protocol.Success, protocol.AuthUpdateUser, "username=shop", `{"password":"new"}`)
+		requireAnnounce(t, v2.Code_UNAUTHORIZED, stream, "orders")
+
+		sender, half := dialAs(t, endpoint, "root"), oneMessage("orders", "m")
+		half.Messages[0].SystemProperties = &v2.SystemProperties{MessageId: "half", MessageType: v2.MessageType_TRANSACTION}
+		sent, err := sender.SendMessage(sender.ctx(), half)
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_OK, sent.Status.Code, sent.Status.Message)
+		time.Sleep(5 * time.Second)
+		requireAnnounce(t, v2.Code_UNAUTHORIZED, stream, "orders") // a check would arrive first, with the status OK
+
+		admin.expect(protocol.Success, protocol.AuthUpdateUser, "username=shop", `{"password":"pw"}`)
+		check, err := stream.Recv()
+		require.NoError(t, err)
+		require.Equal(t, "m", string(check.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody()))
+	})
+}
+
 // brokersWithOutage fails all requests of clients while down is set.
 type brokersWithOutage struct {
 	proxy.Brokers
