@@ -89,7 +89,8 @@ func (b *Broker) usesCompaction() bool {
 
 // mayHaveOldQueues reports whether a queue's first message may be too old for a new group to start at it.
 func (b *Broker) mayHaveOldQueues() bool {
-	recentBytes := b.MemoryBytes / 100 * int64(b.Config.AccessMessageInMemoryMaxRatio)
+	const leastMemoryBytes = 8 << 30 // less counts as this much
+	recentBytes := max(b.MemoryBytes, leastMemoryBytes) / 100 * int64(b.Config.AccessMessageInMemoryMaxRatio)
 	return b.CommitLogBytes > recentBytes || b.changes("accessMessageInMemoryMaxRatio")
 }
 

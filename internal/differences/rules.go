@@ -82,15 +82,9 @@ var rules = []rule{
 		action: "use CONSUME_FROM_FIRST_OFFSET in new groups that need the backlog.",
 	},
 	{
-		id:      "expression-type",
-		applies: func(b *Broker) bool { return b.Config.EnablePropertyFilter },
-		effect:  "Consumers with an invalid filter expression get an error instead of all messages.",
-		action:  "correct the expressions that mqadmin doctor reports after the migration.",
-	},
-	{
 		id:      "slave-start-offset",
 		applies: func(b *Broker) bool { return b.slaveRejectsPulls() || b.changes("slaveReadEnable") },
-		effect:  "Java 5 consumers that start while the master is down get no offsets from a slave without slaveReadEnable, and wait.",
+		effect:  "Consumers that start while the master is down get no offsets from a slave without slaveReadEnable, and wait.",
 		action:  "set slaveReadEnable=true on the slaves if they must not wait.",
 	},
 	{
@@ -178,7 +172,7 @@ var rules = []rule{
 	{
 		id:      "proxy-remoting-acl",
 		applies: (*Broker).usesACL,
-		effect:  "Remoting clients of a rocketd Proxy get the permissions of neither the Proxy's credentials nor the IP whitelist.",
+		effect:  "Remoting clients of a rocketd Proxy do not get the permissions of the IP whitelist.",
 		action:  "give these clients their own credentials, and enable authentication on the Proxy.",
 	},
 	{
@@ -229,6 +223,14 @@ var undetectable = []struct {
 	{
 		[]string{"offset-at-subscription", "broadcast-new-queue"},
 		"New groups, and broadcasting consumers of a re-created topic, must expect messages that Apache RocketMQ skips.",
+	},
+	{
+		[]string{"fast-failure"},
+		"If producers rely on a quick \"broker busy\", give them time for a retry: sends in the first second of a disk stall wait for the disk.",
+	},
+	{
+		[]string{"grpc-compression"},
+		"If bodies exceed 16 MiB before compression, test your gRPC consumers: such messages can become dead letters.",
 	},
 	{
 		[]string{"leases"},
