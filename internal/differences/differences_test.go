@@ -84,7 +84,6 @@ var cases = map[string][2][]string{
 	"batch-cq":              {{"batched"}, {"compacted"}},
 	"topic-removed":         {{"delayed", "scheduled"}, {"transactions"}},
 	"offset-in-memory":      {{"5GiB", "accessMessageInMemoryMaxRatio=1"}, {"3GiB"}},
-	"expression-type":       {{"enablePropertyFilter=true"}, {"enablePropertyFilter=false"}},
 	"slave-start-offset":    {{slave, "slaveReadEnable=true"}, {syncMaster, slave + controller}},
 	"ha-whole-log":          {{slave}, {slave + "3GiB", slave + "syncFromLastFile=true"}},
 	"ha-foreign":            {{slave}, {syncMaster}},

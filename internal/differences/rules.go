@@ -82,12 +82,6 @@ var rules = []rule{
 		action: "use CONSUME_FROM_FIRST_OFFSET in new groups that need the backlog.",
 	},
 	{
-		id:      "expression-type",
-		applies: func(b *Broker) bool { return b.Config.EnablePropertyFilter },
-		effect:  "Consumers with an invalid filter expression get an error instead of all messages.",
-		action:  "correct the expressions that mqadmin doctor reports after the migration.",
-	},
-	{
 		id:      "slave-start-offset",
 		applies: func(b *Broker) bool { return b.slaveRejectsPulls() || b.changes("slaveReadEnable") },
 		effect:  "Java 5 consumers that start while the master is down get no offsets from a slave without slaveReadEnable, and wait.",
