@@ -127,21 +127,22 @@ func TestSendLargeMessages(t *testing.T) {
 			state = state*1664525 + 1013904223
 			incompressible[i] = byte(state >> 24)
 		}
-		for _, body := range [][]byte{compressible, incompressible, nil, []byte("x")} {
-			m := primitive.NewMessage(topic, body)
-			if body == nil {
-				_, err := p.SendSync(context.Background(), m)
-				require.Error(t, err, "a message without a body")
-				continue
-			}
-			_, err := p.SendSync(context.Background(), m)
+		sent := [][]byte{compressible, incompressible, []byte("x")}
+		if c.Kind == target.Java { // LEDGER.md, earlier-input
+			_, err := p.SendSync(context.Background(), primitive.NewMessage(topic, nil))
+			require.Error(t, err, "a message without a body")
+		} else {
+			sent = append(sent, nil)
+		}
+		for _, body := range sent {
+			_, err := p.SendSync(context.Background(), primitive.NewMessage(topic, body))
 			require.NoError(t, err)
 		}
 		got := newInbox()
 		newConsumer(t, c, unique(t, "group"), topic, everything, got.consume)
-		eventually(t, "three messages", func() bool { return got.distinct() == 3 })
+		eventually(t, "all messages", func() bool { return got.distinct() == len(sent) })
 		for _, m := range got.all() {
-			require.True(t, slices.ContainsFunc([][]byte{compressible, incompressible, []byte("x")}, func(b []byte) bool {
+			require.True(t, slices.ContainsFunc(sent, func(b []byte) bool {
 				return bytes.Equal(b, m.Body)
 			}), "%d bytes", len(m.Body))
 		}
