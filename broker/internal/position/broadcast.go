@@ -11,6 +11,7 @@ package position
 import (
 	"crypto/sha256"
 	"fmt"
+
 	"rocketd/broker/session"
 	"rocketd/protocol"
 )
