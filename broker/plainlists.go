@@ -22,10 +22,11 @@ func (b *Broker) filtersLists(c *remoting.Call) bool {
 	return b.cfg.Load().usesPlainACL() && c.User() != "" && !c.Exempt() && !rpc.FromTool(c.Request()) && !replication.ReplicatesTable(c.Request())
 }
 
-// listNeeds replaces remoting.NeedsList for a handler that calls permittedEntries.
+// listNeeds replaces remoting.NeedsList for a handler that calls permittedEntries. A Java slave deletes the entries that
+// a list lacks, and only its address tells it from an application.
 func (b *Broker) listNeeds(kind protocol.Resource) needsFunc {
 	return func(c *remoting.Call, to []protocol.Need) ([]protocol.Need, error) {
-		if b.filtersLists(c) {
+		if b.filtersLists(c) && !b.replication.IsSlaveHost(c.RemoteAddr()) {
 			return to, nil
 		}
 		return append(to, protocol.Need{Resource: kind, Name: protocol.EveryName, OneOf: protocol.List}), nil

@@ -7,7 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting"
+	"rocketd/remoting/remotingtest"
+	"rocketd/vfs"
 )
 
 const connectorAccount = `accounts:
@@ -38,6 +42,42 @@ func TestOrdinaryAccountListsItsOwnTopicsAndGroups(t *testing.T) {
 			}
 		}
 	}
+}
+
+// slaveHostPeer has the IP address of a slave on the in-memory network.
+type slaveHostPeer struct{ *fakePeer }
+
+func (slaveHostPeer) RemoteAddr() string { return "127.0.0.1:999" }
+
+func TestSlaveHostGetsNoFilteredList(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		p.send("T", 1)
+		require.NoError(t, p.slave.stop())
+		require.NoError(t, p.master.stop())
+		require.NoError(t, p.masterDisk.MkdirAll("/installed/conf"))
+		require.NoError(t, vfs.WriteFile(p.masterDisk, "/installed/conf/plain_acl.yml", []byte(connectorAccount)))
+		p.change = func(c *Config) {
+			c.ACLEnable, c.RocketmqHome = c.BrokerID == 0, "/installed"
+			c.InnerClientCredentials = `{"accessKey":"inner","secretKey":"pw"}`
+		}
+		p.runMaster(p.masterDisk)
+		p.runSlave()
+		testkit.Eventually(t, func() bool { return len(p.master.replication.Status().HAConnectionInfo) == 1 }, "the slave connects")
+		list := func(peer remoting.Peer, account string, code int32) *protocol.Command {
+			req := remotingtest.Request(code, "", "")
+			remoting.Credentials{AccessKey: account, SecretKey: "its-secret"}.Sign(req)
+			resp, err := p.master.Handle(t.Context(), peer, req)
+			require.NoError(t, err)
+			return resp
+		}
+		slave := slaveHostPeer{&fakePeer{id: 101}}
+		for _, code := range []int32{protocol.GetAllTopicConfig, protocol.GetAllSubscriptionGroupConfig} {
+			require.Contains(t, list(slave, "connector", code).Remark, "Need admin permission")
+			require.Equal(t, protocol.Success, list(slave, "operator", code).Code)
+			require.Equal(t, protocol.Success, list(&fakePeer{id: 102}, "connector", code).Code)
+		}
+	})
 }
 
 func TestAuthorizationAndHandlerReadTheSameKeys(t *testing.T) {
