@@ -77,7 +77,7 @@ func TestConsumerResumesFromCommittedOffset(t *testing.T) {
 		first := newInbox()
 		pc := newConsumer(t, c, group, topic, everything, first.consume)
 		eventually(t, "all messages", func() bool { return first.distinct() == count })
-		if c.Kind == target.Java { // the one-way commits of Shutdown sometimes never take effect there
+		if c.Kind == target.Java || c.Kind == target.Java4 { // the one-way commits of Shutdown sometimes never take effect there
 			eventually(t, "a periodic commit", func() bool { return committed(t, c, group, topic) == count })
 		}
 		require.NoError(t, pc.Shutdown())

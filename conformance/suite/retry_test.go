@@ -142,6 +142,10 @@ func TestOrderlyConsumerRetryGoesToDeadLetterQueue(t *testing.T) {
 		}
 		mustRequest(t, c, protocol.NewRequest[protocol.Empty](protocol.LockBatchMQ, nil), lock)
 		again()
+		if c.Kind == target.Java4 { // ledger entry java4-ordered-retry
+			requireRetried(t, stored(t, c, "%RETRY%"+group, 1), 1, "4")
+			return
+		}
 		require.NoError(t, c.WaitRoute("%DLQ%"+group))
 		requireRetried(t, stored(t, c, "%DLQ%"+group, 1), 1, "-1")
 		mustRequest(t, c, protocol.NewRequest[protocol.Empty](protocol.UnlockBatchMQ, nil), lock)

@@ -16,6 +16,9 @@ import (
 // The Go client has no API for scheduled (timer) messages, so the test sets the TIMER_DELAY_SEC property directly.
 func TestSendScheduledMessages(t *testing.T) {
 	each(t, func(t *testing.T, c *target.Cluster) {
+		if c.Kind == target.Java4 {
+			t.Skip("skipped: 4.x has no scheduled messages")
+		}
 		const count = 30
 		topic, p := newTopic(t, c, 2), newProducer(t, c)
 		got := newInbox()

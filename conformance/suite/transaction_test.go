@@ -45,10 +45,10 @@ func (d *decider) checked() int {
 	return len(d.checks)
 }
 
-// Not run against Java: after the first commit or rollback, the Java Broker's op message writer keeps one CPU busy.
+// Not run against Java 5: after the first commit or rollback, the Java Broker's op message writer keeps one CPU busy.
 func TestTransactions(t *testing.T) {
 	o := target.Options{Broker: map[string]string{"transactionCheckInterval": "1000", "transactionTimeOut": "500"}}
-	eachAlone(t, o, rocketdKinds, func(t *testing.T, c *target.Cluster) {
+	eachAlone(t, o, []target.Kind{target.InProc, target.Binary, target.Java4}, func(t *testing.T, c *target.Cluster) {
 		topic, d := newTopic(t, c, 2), &decider{checks: map[string]int{}}
 		p, err := rocketmq.NewTransactionProducer(d, producer.WithNameServer(primitive.NamesrvAddr{c.Names.Addr}),
 			producer.WithGroupName(unique(t, "producers")), producer.WithInstanceName(unique(t, "instance")), producer.WithSendMsgTimeout(10*time.Second))

@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 )
 
-// Java4 is Apache RocketMQ 4.9.7, the newest 4.x release with published server jars. TARGET cannot select it.
+// Java4 is Apache RocketMQ 4.9.7, the newest 4.x release with published server jars. Only the packages suite and
+// wire support it in TARGET.
 const Java4 Kind = "java4"
 
 // java4 starts a 4.x server. It writes a logback configuration first, because the server exits without one.

@@ -42,8 +42,8 @@ func Chosen() ([]Kind, error) {
 	var kinds []Kind
 	for name := range strings.SplitSeq(text, ",") {
 		kind := Kind(strings.TrimSpace(name))
-		if !slices.Contains([]Kind{InProc, Binary, Java}, kind) {
-			return nil, fmt.Errorf("TARGET=%s: %q is not one of inproc, binary, java", text, kind)
+		if !slices.Contains([]Kind{InProc, Binary, Java, Java4}, kind) {
+			return nil, fmt.Errorf("TARGET=%s: %q is not one of inproc, binary, java, java4", text, kind)
 		}
 		kinds = append(kinds, kind)
 	}

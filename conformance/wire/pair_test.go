@@ -61,8 +61,8 @@ func each(t *testing.T, test func(t *testing.T, p *pair)) {
 	chosen, err := target.Chosen()
 	require.NoError(t, err)
 	for _, kind := range chosen {
-		if kind == target.Java {
-			continue // it would be compared with itself
+		if kind == target.Java || kind == target.Java4 {
+			continue // not a kind of rocketd
 		}
 		for _, form := range []Form{JSON, Binary} {
 			t.Run(string(kind)+" "+form.String(), func(t *testing.T) {
