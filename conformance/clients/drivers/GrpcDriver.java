@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Drives rocketmq-client-java, the gRPC client.
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.LockSupport;
+import org.apache.rocketmq.client.apis.*;
+import org.apache.rocketmq.client.apis.consumer.*;
+import org.apache.rocketmq.client.apis.message.*;
+import org.apache.rocketmq.client.apis.producer.*;
+
+public class GrpcDriver extends Driver {
+    final ClientServiceProvider provider = ClientServiceProvider.loadService();
+    final Map<String, Producer> producers = new ConcurrentHashMap<>();
+
+    public static void main(String[] args) throws Exception {
+        new GrpcDriver().serve();
+    }
+
+    static ClientConfiguration configuration(Map<String, String> command) {
+        var builder = ClientConfiguration.newBuilder().setEndpoints(command.get("address")).enableSsl(command.containsKey("tls"))
+            .setRequestTimeout(Duration.ofMillis(number(command, "timeout")));
+        if (command.containsKey("user")) {
+            builder.setCredentialProvider(new StaticSessionCredentialsProvider(command.get("user"), command.get("password")));
+        }
+        return builder.build();
+    }
+
+    @Override
+    AutoCloseable producer(Map<String, String> command) throws Exception {
+        var builder = provider.newProducerBuilder().setClientConfiguration(configuration(command)).setTopics(command.get("topic"));
+        if (command.containsKey("transactional")) {
+            builder.setTransactionChecker(m -> switch (callback("check", command, String.join(" ", m.getKeys()))) {
+                case "commit" -> TransactionResolution.COMMIT;
+                case "rollback" -> TransactionResolution.ROLLBACK;
+                default -> TransactionResolution.UNKNOWN;
+            });
+        }
+        var producer = builder.build();
+        producers.put(command.get("name"), producer);
+        return producer;
+    }
+
+    static boolean consume(Map<String, String> command, MessageView m) {
+        var buffer = m.getBody();
+        var body = new byte[buffer.remaining()];
+        buffer.get(body);
+        return callback("consume", command, String.join(" ", m.getKeys()), m.getTag().orElse(""), m.getProperties().get("color"), body).equals("success");
+    }
+
+    @Override
+    AutoCloseable consumer(Map<String, String> command) throws Exception {
+        var filter = new FilterExpression(command.get("tags"));
+        if (command.containsKey("sql")) {
+            filter = new FilterExpression(command.get("sql"), FilterExpressionType.SQL92);
+        }
+        var subscriptions = Map.of(command.get("topic"), filter);
+        MessageListener listener = m -> consume(command, m) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE;
+        return switch (command.get("kind")) {
+            case "simple" -> {
+                var consumer = provider.newSimpleConsumerBuilder().setClientConfiguration(configuration(command)).setConsumerGroup(command.get("group"))
+                    .setSubscriptionExpressions(subscriptions).setAwaitDuration(Duration.ofSeconds(10)).build();
+                new Thread(() -> receive(command, consumer)).start();
+                yield consumer;
+            }
+            case "lite" -> {
+                var builder = invoke(provider, "newLitePushConsumerBuilder");
+                invoke(builder, "setClientConfiguration", configuration(command));
+                invoke(builder, "setConsumerGroup", command.get("group"));
+                invoke(builder, "bindTopic", command.get("topic"));
+                invoke(builder, "setMessageListener", listener);
+                var consumer = invoke(builder, "build");
+                invoke(consumer, "subscribeLite", command.get("lite"));
+                yield (AutoCloseable) consumer;
+            }
+            default -> provider.newPushConsumerBuilder().setClientConfiguration(configuration(command)).setConsumerGroup(command.get("group"))
+                .setSubscriptionExpressions(subscriptions).setMessageListener(listener).build();
+        };
+    }
+
+    static void receive(Map<String, String> command, SimpleConsumer consumer) {
+        while (true) {
+            try {
+                for (var m : consumer.receive(number(command, "batch"), Duration.ofMillis(number(command, "invisible")))) {
+                    if (consume(command, m)) {
+                        consumer.ack(m);
+                    }
+                }
+            } catch (IllegalStateException closed) {
+                return;
+            } catch (Exception e) {
+                System.err.println(e);
+                LockSupport.parkNanos(Duration.ofSeconds(1).toNanos());
+            }
+        }
+    }
+
+    Message message(Map<String, String> command) throws Exception {
+        var builder = provider.newMessageBuilder().setTopic(command.get("topic")).setTag(command.get("tag")).setKeys(command.get("key"))
+            .addProperty("color", command.get("color")).setBody(command.get("body").getBytes(UTF_8));
+        if (command.containsKey("shard")) {
+            builder.setMessageGroup(command.get("shard"));
+        }
+        if (command.containsKey("due")) {
+            builder.setDeliveryTimestamp(dueMillis(command));
+        }
+        if (command.containsKey("priority")) {
+            invoke(builder, "setPriority", number(command, "priority"));
+        }
+        if (command.containsKey("lite")) {
+            invoke(builder, "setLiteTopic", command.get("lite"));
+        }
+        return builder.build();
+    }
+
+    @Override
+    String send(Map<String, String> command) throws Exception {
+        var producer = producers.get(command.get("name"));
+        var message = message(command);
+        switch (command.get("mode")) {
+            case "async" -> producer.sendAsync(message).get();
+            case "recall" -> invoke(producer, "recallMessage", command.get("topic"), invoke(producer.send(message), "getRecallHandle"));
+            case "transaction" -> {
+                var transaction = producer.beginTransaction();
+                producer.send(message, transaction);
+                switch (callback("execute", command, command.get("key"))) {
+                    case "commit" -> transaction.commit();
+                    case "rollback" -> transaction.rollback();
+                }
+            }
+            default -> producer.send(message);
+        }
+        return "";
+    }
+}

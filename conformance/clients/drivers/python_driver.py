@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+# Drives rocketmq-python-client, the gRPC client.
+import threading
+import time
+import traceback
+
+from driver import callback, serve
+from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, LitePushConsumer, Message, MessageListener,
+                      Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
+from rocketmq.grpc_protocol import FilterType
+
+producers = {}
+
+
+def configuration(command):
+    credentials = Credentials(command.get("user"), command.get("password"))
+    return ClientConfiguration(command["address"], credentials, request_timeout=int(command["timeout"]) // 1000)
+
+
+class Checker(TransactionChecker):
+    def __init__(self, command):
+        self.command = command
+
+    def check(self, message):
+        resolutions = {"commit": TransactionResolution.COMMIT, "rollback": TransactionResolution.ROLLBACK}
+        return resolutions.get(callback("check", self.command, " ".join(message.keys)), TransactionResolution.TRANSACTION_RESOLUTION_UNSPECIFIED)
+
+
+def start_producer(command):
+    producer = Producer(configuration(command), (command["topic"],), checker=Checker(command), tls_enable="tls" in command)
+    producer.startup()
+    producers[command["name"]] = producer
+
+
+class Listener(MessageListener):
+    def __init__(self, command):
+        self.command = command
+
+    def consume(self, m):
+        result = callback("consume", self.command, " ".join(m.keys), m.tag, m.properties.get("color"), m.body)
+        return ConsumeResult.SUCCESS if result == "success" else ConsumeResult.FAILURE
+
+
+def receive(command, consumer):
+    while True:
+        try:
+            for m in consumer.receive(int(command["batch"]), int(command["invisible"]) // 1000) or []:
+                if Listener(command).consume(m) == ConsumeResult.SUCCESS:
+                    consumer.ack(m)
+        except Exception:
+            traceback.print_exc()
+            time.sleep(1)
+
+
+def new_consumer(command):
+    expression = FilterExpression(command["sql"], FilterType.SQL) if "sql" in command else FilterExpression(command["tags"])
+    subscriptions = {command["topic"]: expression}
+    if command["kind"] == "simple":
+        return SimpleConsumer(configuration(command), command["group"], subscriptions, await_duration=10, tls_enable="tls" in command)
+    if command["kind"] == "lite":
+        return LitePushConsumer(configuration(command), command["group"], command["topic"], Listener(command))
+    return PushConsumer(configuration(command), command["group"], Listener(command), subscriptions, tls_enable="tls" in command)
+
+
+def start_consumer(command):
+    consumer = new_consumer(command)
+    consumer.startup()
+    if command["kind"] == "simple":
+        threading.Thread(target=receive, args=(command, consumer)).start()
+    if command["kind"] == "lite":
+        consumer._init_settings_event.wait()  # the quota is 0 until the settings arrive
+        consumer.subscribe_lite(command["lite"])
+
+
+def new_message(command):
+    message = Message()
+    message.topic, message.tag, message.keys, message.body = command["topic"], command["tag"], command["key"], command["body"].encode()
+    message.add_property("color", command["color"])
+    if "shard" in command:
+        message.message_group = command["shard"]
+    if "due" in command:
+        message.delivery_timestamp = int(command["due"])
+    if "priority" in command:
+        message.priority = int(command["priority"])
+    if "lite" in command:
+        message.lite_topic = command["lite"]
+    return message
+
+
+def send(command):
+    producer, message = producers[command["name"]], new_message(command)
+    if command["mode"] == "async":
+        producer.send_async(message).result()
+    elif command["mode"] == "recall":
+        producer.recall_message(command["topic"], producer.send(message).recall_handle)
+    elif command["mode"] == "transaction":
+        transaction = producer.begin_transaction()
+        producer.send(message, transaction)
+        outcome = callback("execute", command, command["key"])
+        if outcome != "unknown":
+            getattr(transaction, outcome)()
+    else:
+        producer.send(message)
+
+
+serve(producer=start_producer, consumer=start_consumer, send=send)

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Runs the test binary as the driver of a Go client, which saves linking two more programs.
+
+package clients
+
+import (
+	"encoding/hex"
+	"os"
+	"time"
+)
+
+// goDriverVariable is the environment variable that selects the client: remoting or grpc.
+const goDriverVariable = "ROCKETD_TEST_DRIVER"
+
+type goClient interface {
+	startProducer(command fields) error
+	startConsumer(command fields) error
+	send(command fields) (string, error)
+}
+
+func serveGoDriver(protocol string) {
+	test := testPeer{newPeer(os.Stdout)}
+	var library goClient = &goGRPC{test: test}
+	if protocol == "remoting" {
+		library = &goRemoting{test: test}
+	}
+	test.serve(os.Stdin, os.Stderr, func(command fields) (string, error) {
+		switch command["verb"] {
+		case "producer":
+			return "", library.startProducer(command)
+		case "consumer":
+			return "", library.startConsumer(command)
+		}
+		return library.send(command)
+	})
+}
+
+// testPeer forwards callbacks to the test. They fail only when the test has ended.
+type testPeer struct{ *peer }
+
+func (p testPeer) outcome(verb string, command fields, key string) string {
+	result, _ := p.call(verb, fields{"name": command["name"], "key": key}, time.Hour)
+	return result
+}
+
+func (p testPeer) consume(command fields, key, tag, color string, body []byte) bool {
+	result, _ := p.call("consume", fields{"name": command["name"], "key": key, "tag": tag, "color": color, "body": hex.EncodeToString(body)}, time.Hour)
+	return result == "success"
+}

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Runs a set of cells against rocketd or against Apache RocketMQ.
+
+package clients
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// concurrentStarts limits the producers and consumers of one client that start at a time. Starting is most of the work,
+// and the clients have fixed timeouts for it.
+const concurrentStarts = 2
+
+// position identifies a cell.
+type position struct {
+	scenario *scenario
+	client   *client
+}
+
+func (p position) String() string { return p.scenario.id + "_" + p.client.id }
+
+type run struct {
+	t           *testing.T
+	java        bool
+	home        string
+	certificate certificate
+	programs    map[*client]program
+	starting    map[*client]chan struct{}
+	instances   atomic.Int64
+	drivers     driverPool
+}
+
+// suiteRun has what the cells of a suite share.
+type suiteRun struct {
+	run        *run
+	servers    *deployment
+	drivers    driverPool
+	disruption disruption
+	bodyTopic  bodyTopic
+}
+
+// runCells keeps the files of servers and drivers in home.
+func runCells(t *testing.T, java bool, home string, programs map[*client]program, cells []position) map[position]*result {
+	require.NoError(t, os.MkdirAll(home, 0o755))
+	cert, err := writeCertificate(home)
+	require.NoError(t, err)
+	r := &run{t: t, java: java, home: home, certificate: cert, programs: programs, starting: map[*client]chan struct{}{}}
+	defer r.drivers.stop()
+	for c := range programs {
+		r.starting[c] = make(chan struct{}, concurrentStarts)
+	}
+	results := map[position]*result{}
+	for _, p := range cells {
+		results[p] = new(result)
+	}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, *parallelFlag)
+	for _, s := range suites {
+		own := slices.DeleteFunc(slices.Clone(cells), func(p position) bool { return !slices.Contains(s.scenarios, p.scenario) })
+		if len(own) == 0 {
+			continue
+		}
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			began := time.Now()
+			r.runSuite(s, own, results)
+			t.Logf("suite %s: %d cells in %v", s.id, len(own), time.Since(began).Round(time.Second))
+		})
+	}
+	running.Wait()
+	return results
+}
+
+func (r *run) runSuite(s *suite, cells []position, results map[position]*result) {
+	servers := &deployment{suite: s, java: r.java, home: filepath.Join(r.home, s.id), certificate: r.certificate}
+	defer func() { assert.NoError(r.t, servers.stop()) }()
+	paths := map[path]bool{}
+	for _, p := range cells {
+		paths[p.scenario.path.of(p.client)] = true
+	}
+	if !assert.NoError(r.t, servers.start(paths), "the servers of suite %s", s.id) {
+		return
+	}
+	shared := &suiteRun{run: r, servers: servers, disruption: disruption{begun: make(chan struct{}), ended: make(chan struct{})}}
+	defer shared.drivers.stop()
+	shared.warmUp(cells)
+	var running sync.WaitGroup
+	for _, p := range cells {
+		shared.startCell(&running, p, results[p])
+	}
+	var err error
+	if s.disrupt != nil {
+		err = shared.disruption.run(servers)
+	}
+	running.Wait()
+	if !assert.NoError(r.t, err, "the disruption of suite %s", s.id) {
+		for _, p := range cells {
+			results[p].discard()
+		}
+	}
+}
+
+func (s *suiteRun) startCell(running *sync.WaitGroup, p position, r *result) {
+	s.disruption.ready.Add(1)
+	ended, end := context.WithCancel(context.Background())
+	c := &cell{
+		result: r, suiteRun: s, client: p.client, path: p.scenario.path.of(p.client),
+		name: p.String(), topic: "topic-" + p.String(), ended: ended, arrive: sync.OnceFunc(s.disruption.ready.Done),
+	}
+	running.Go(func() {
+		defer func() { // also when a failed step ends the goroutine
+			end()
+			c.arrive()
+			if r.ran() && !r.passed() {
+				s.run.t.Logf("%s: %s", p, r)
+			}
+		}()
+		p.scenario.run(c)
+	})
+}
+
+// warmUp sends a message from each JVM, and ignores the outcome. A JVM loads classes during its first requests, which
+// counts against the clients' fixed timeouts.
+func (s *suiteRun) warmUp(cells []position) {
+	send := func(c *cell) {
+		c.createTopic("NORMAL", 1)
+		if p, err := c.tryStartProducer(nil, nil); err == nil {
+			poll(requestTimeout, func() bool { return p.trySend("first", nil) == nil })
+		}
+	}
+	var running sync.WaitGroup
+	seen := map[*client]bool{}
+	for _, p := range cells {
+		if !seen[p.client] && p.client.scope == perRun {
+			seen[p.client] = true
+			s.startCell(&running, position{&scenario{id: "warm-up", path: p.scenario.path, run: send}, p.client}, new(result))
+		}
+	}
+	running.Wait()
+}
+
+func (r *run) driverOf(c *cell) (*driver, error) {
+	pool, home := &r.drivers, filepath.Join(r.home, c.client.id)
+	switch c.client.scope {
+	case perSuite:
+		pool, home = &c.drivers, filepath.Join(c.servers.home, c.client.id)
+	case perCell:
+		pool, home = &c.drivers, filepath.Join(c.servers.home, c.name)
+	}
+	return pool.get(r.programs[c.client], home, "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="+r.certificate.certFile)
+}
+
+// driverPool starts one driver for each home directory.
+type driverPool struct {
+	mu     sync.Mutex
+	byHome map[string]*driver
+}
+
+func (p *driverPool) get(prog program, home string, env ...string) (*driver, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if d := p.byHome[home]; d != nil {
+		return d, nil
+	}
+	d, err := startDriver(prog, home, env...)
+	if err != nil {
+		return nil, err
+	}
+	if p.byHome == nil {
+		p.byHome = map[string]*driver{}
+	}
+	p.byHome[home] = d
+	return d, nil
+}
+
+func (p *driverPool) stop() {
+	for _, d := range p.byHome {
+		d.stop()
+	}
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The configuration of servers that require ACL credentials or TLS, and the scenarios for ACL.
+
+package clients
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+
+	"rocketd/certs"
+	"rocketd/conformance/target"
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+var superUser = remoting.Credentials{AccessKey: "admin-key", SecretKey: "admin-secret"}
+
+// certificate has the files of a self-signed certificate for 127.0.0.1. The Python and Node.js clients verify it.
+type certificate struct{ certFile, keyFile string }
+
+func writeCertificate(dir string) (certificate, error) {
+	source := httptest.NewTLSServer(nil)
+	defer source.Close()
+	c := certificate{filepath.Join(dir, "server.pem"), filepath.Join(dir, "server.key")}
+	key, err := x509.MarshalPKCS8PrivateKey(source.TLS.Certificates[0].PrivateKey)
+	return c, errors.Join(err,
+		os.WriteFile(c.certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw}), 0o600),
+		os.WriteFile(c.keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
+}
+
+func (d *deployment) tlsKeys() fields {
+	if !d.tls {
+		return nil
+	}
+	return fields{"tls.server.mode": certs.Enforcing}
+}
+
+func (d *deployment) aclKeys() fields {
+	if !d.acl {
+		return nil
+	}
+	return fields{
+		"authenticationEnabled": "true", "authorizationEnabled": "true",
+		"innerClientAuthenticationCredentials": fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, superUser.AccessKey, superUser.SecretKey),
+	}.with(target.UserMetadataConfig)
+}
+
+func (d *deployment) proxySecurityKeys() map[string]any {
+	switch {
+	case d.tls:
+		return map[string]any{"tlsTestModeEnable": false, "tlsCertPath": d.certificate.certFile, "tlsKeyPath": d.certificate.keyFile}
+	case d.acl && d.java:
+		return map[string]any{
+			"authenticationEnabled": true, "authenticationMetadataProvider": "org.apache.rocketmq.proxy.auth.ProxyAuthenticationMetadataProvider",
+			"authorizationEnabled": true, "authorizationMetadataProvider": "org.apache.rocketmq.proxy.auth.ProxyAuthorizationMetadataProvider",
+		}
+	}
+	return nil
+}
+
+// createUser creates target.Client, which has permissions only for the topics and groups of cells.
+func (d *deployment) createUser() error {
+	if !d.acl {
+		return nil
+	}
+	const policies = `{"policies":[{"entries":[{"resource":"Topic:topic-*","actions":["Pub","Sub"],"decision":"Allow"},
+		{"resource":"Group:group-*","actions":["Sub"],"decision":"Allow"}]}]}`
+	user, password := target.Client.AccessKey, fmt.Appendf(nil, `{"password":%q}`, target.Client.SecretKey)
+	_, userErr := d.request(d.brokers[0], protocol.AuthCreateUser, fields{"username": user}, password)
+	_, aclErr := d.request(d.brokers[0], protocol.AuthCreateAcl, fields{"subject": "User:" + user}, []byte(policies))
+	return errors.Join(userErr, aclErr)
+}
+
+// rejectedSends sends to a topic without permission, and with a wrong password.
+func rejectedSends(c *cell) {
+	c.createTopic("NORMAL", 1)
+	forbidden := "forbidden-" + c.name
+	c.setUp(c.servers.createTopic(forbidden, "NORMAL", 1))
+	p := c.startProducer(nil)
+	p.send("allowed", nil)
+	c.check("a send without permission fails", isRejection(p.trySend("forbidden", fields{"topic": forbidden})))
+
+	other := c.withClient(c.client, "wrong-password")
+	p, err := other.tryStartProducer(fields{"password": "wrong-password"}, nil)
+	if err == nil {
+		err = p.trySend("unauthenticated", nil)
+	}
+	c.check("a producer with a wrong password fails", isRejection(err))
+	c.check("only the allowed message is stored", poll(patience, func() bool {
+		return c.servers.stored(c.topic, 0) == 1 && c.servers.stored(forbidden, 0) == 0
+	}))
+}
+
+func isRejection(err error) bool {
+	return err != nil && !errors.Is(err, errHung) && !errors.Is(err, errExited)
+}
