@@ -36,6 +36,14 @@ crash-ext4:
 compatibility:
 	COMPATIBILITY=write sh bin/test java
 
+# Runs every scenario with eleven clients, and the failing cells against Apache RocketMQ. A complete run writes the matrix in
+# docs/compatibility.md. CLIENTS='java49|grpc-.*' and SCENARIOS='bodies|elect' select cells, and ARGS adds flags.
+.PHONY: clients
+clients:
+	mkdir -p build
+	go -C conformance test -count=1 -v -timeout 45m -run '^TestMatrix$$' ./clients -clients.matrix \
+		-clients.only '$(CLIENTS)' -clients.scenarios '$(SCENARIOS)' -clients.report '$(CURDIR)/build/clients.md' $(ARGS)
+
 # Generates the tables in docs/metrics.md from the metrics that rocketd and Apache RocketMQ 5.5.1 export.
 metrics:
 	UPDATE_GOLDEN=1 go -C conformance test -count=1 ./metrics
