@@ -36,7 +36,7 @@ crash-ext4:
 compatibility:
 	COMPATIBILITY=write sh bin/test java
 
-# Runs every scenario with eleven clients, and the failing cells against Apache RocketMQ. A complete run writes the matrix in
+# Runs every scenario with twelve clients, and the failing cells against Apache RocketMQ. A complete run writes the matrix in
 # docs/compatibility.md. CLIENTS='java49|grpc-.*' and SCENARIOS='bodies|elect' select cells, and ARGS adds flags.
 .PHONY: clients
 clients:

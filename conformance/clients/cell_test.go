@@ -23,7 +23,7 @@ const (
 	// patience bounds each wait. It covers a route update, a heartbeat and a rebalance in sequence (30, 30 and 20 s), and
 	// the invisible time of a gRPC push consumer (60 s).
 	patience = 90 * time.Second
-	// requestTimeout replaces the clients' default of 3 s, which eleven clients that start together can exceed.
+	// requestTimeout replaces the clients' default of 3 s, which twelve clients that start together can exceed.
 	requestTimeout = 15 * time.Second
 	// invisibleTime is that of simple consumers.
 	invisibleTime = 15 * time.Second

@@ -6,6 +6,7 @@ package clients
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -51,7 +52,7 @@ type scope int
 const (
 	perRun   scope = iota // for a JVM, which is expensive to start
 	perSuite              // the cells on the same servers
-	perCell               // the C++ client has one NameServer address per process
+	perCell               // the C++ client has one NameServer address per process, and a task of the Rust client can block all others
 )
 
 type client struct {
@@ -75,6 +76,7 @@ var allClients = []*client{
 	{"grpc-go", "gRPC Go 5.1.4", grpc51, perSuite, goProgram("grpc")},
 	{"grpc-python", "gRPC Python 5.1.2", grpc51, perSuite, pythonProgram("python", "5.1.2")},
 	{"grpc-node", "gRPC Node.js 1.0.8", grpc51, perSuite, nodeProgram},
+	{"grpc-rust", "gRPC Rust 5.0.0", anyGRPC | asyncSends | batchSends, perCell, rustProgram},
 }
 
 // program is the command line and the additional environment of a driver.
@@ -152,4 +154,29 @@ func nodeProgram() (program, error) {
 	}
 	library, script, err := fetch("node", "1.0.8", "driver.js")
 	return program{[]string{"node", script}, []string{"NODE_PATH=" + filepath.Join(library, "node_modules")}}, err
+}
+
+// rustProgram builds a copy of the driver in the cache directory, so that all checkouts share the build.
+func rustProgram() (program, error) {
+	cache, err := os.UserCacheDir()
+	if err := errors.Join(err, findTools("cargo", "cc")); err != nil {
+		return program{}, err
+	}
+	dir := filepath.Join(cache, "rocketd", "clients", "rust-5.0.0")
+	for _, name := range []string{"Cargo.toml", "driver.rs"} {
+		text, err := os.ReadFile(filepath.Join("drivers", name))
+		if err != nil {
+			return program{}, err
+		}
+		if cached, _ := os.ReadFile(filepath.Join(dir, name)); bytes.Equal(text, cached) {
+			continue // cargo compares modification times
+		}
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), text, 0o644)); err != nil {
+			return program{}, err
+		}
+	}
+	build := exec.Command("cargo", "build", "--quiet", "--target-dir", "target")
+	build.Dir = dir
+	_, err = output(build)
+	return program{args: []string{filepath.Join(dir, "target", "debug", "driver")}}, err
 }
