@@ -28,4 +28,9 @@ var java4Ledger = []Entry{
 		"A message that a client sends to a retry topic becomes a dead letter if the group holds a queue lock, or if its reconsume times " +
 			"exceed the limit. In 4.9 it does when they reach the limit.",
 		"Same as 5.x: a later retry would be out of order.", nil},
+	{"java4-validation", "java4", Deliberate,
+		"These requests are rejected, but succeed in 4.9: a commit for a group or topic that does not exist; a retry for a new group with " +
+			"an invalid name; a batch for a retry topic; properties at the size limit; and invalid uses of the attributes, TIMER_ properties " +
+			"and inner batches of 5.x, which 4.9 ignores.",
+		"Same as 5.x.", nil},
 }

@@ -80,6 +80,7 @@ var cases = map[string][2][]string{
 	"java4-slave-down":      {{syncMaster + "4.x inSyncReplicas=2"}, {"4.x", syncMaster + "5.x"}},
 	"java4-search-offset":   {{"4.x", "4.x-backup"}, {"5.x", "5.x 4.x-backup"}},
 	"java4-ordered-retry":   {{"4.x"}, {"5.x"}},
+	"java4-validation":      {{"4.x"}, {"5.x"}},
 	"compaction":            {{"compacted", "enableCompaction=true"}, {"batched", "enableCompaction=false"}},
 	"batch-cq":              {{"batched"}, {"compacted"}},
 	"topic-removed":         {{"delayed", "scheduled"}, {"transactions"}},

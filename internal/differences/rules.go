@@ -57,6 +57,12 @@ var rules = []rule{
 		action:  "do not mix orderly and concurrent consumers in one group.",
 	},
 	{
+		id:      "java4-validation",
+		applies: (*Broker).fromJava4,
+		effect:  "Clients cannot commit offsets for a group that does not exist, and groups with invalid names are not created automatically.",
+		action:  "create groups with updateSubGroup before a tool sets their offsets, and use only letters, digits and %|_- in their names.",
+	},
+	{
 		id:      "compaction",
 		applies: (*Broker).usesCompaction,
 		effect:  "Consumers of topics with cleanup.policy=COMPACTION lose a key's latest value when its commit log file expires.",
