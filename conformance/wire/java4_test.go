@@ -29,8 +29,9 @@ var java4Codes = []int32{
 
 // onlyJava4Accepts matches, by request code, the rows of the ledger entry java4-validation.
 var onlyJava4Accepts = map[int32]*regexp.Regexp{
-	protocol.SendMessage:          regexp.MustCompile(`^sysFlag (-1|max)$`),
-	protocol.SendMessageV2:        regexp.MustCompile(`^f (-1|max)$|^inner |^compacted with|scheduled time|delay in |^in more seconds|^recall .* past$`),
+	protocol.SendMessage: regexp.MustCompile(`^sysFlag (-1|max)$`),
+	protocol.SendMessageV2: regexp.MustCompile(`^too many properties$|` +
+		`^f (-1|max)$|^inner |^compacted with|scheduled time|delay in |^in more seconds|^recall .* past$`),
 	protocol.SendBatchMessage:     regexp.MustCompile(`^(numbered batch|inner batch flag|retry topic)$`),
 	protocol.ConsumerSendMsgBack:  regexp.MustCompile(`^group (empty|odd)$`),
 	protocol.UpdateConsumerOffset: regexp.MustCompile(`^(consumerGroup|topic) (missing|empty|long|huge|odd)$`),
