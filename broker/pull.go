@@ -109,6 +109,9 @@ func (b *Broker) isCaughtUp(h *protocol.PullHeader) bool {
 	return b.store.AtTail(queueName(h.Topic, h.LiteTopic), h.QueueID, h.QueueOffset, maxBytes)
 }
 
+var errPullConsumer = failure.PullDisabled.Errorf(protocol.SubscriptionNotExist,
+	"the consumer's group info not exist, or the pull consumer is rejected by server.%s", faq)
+
 // pullOnce responds to a pull, or parks it if there is no message and this is its first attempt.
 func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttempt) (*protocol.PullResult, error) {
 	cfg := b.cfg.Load()
@@ -126,9 +129,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		return nil, err
 	}
 	if cfg.RejectPullConsumerEnable && b.rejectsPullConsumer(c, h.ConsumerGroup) {
-		return nil, b.rejectPull(h, failure.PullDisabled.Errorf(protocol.SubscriptionNotExist,
-			"the consumer's group info not exist, or the pull consumer is rejected by server.%s", faq),
-			"rejectPullConsumerEnable=false allows pull consumers")
+		return nil, b.rejectPull(h, errPullConsumer, "rejectPullConsumerEnable=false allows pull consumers")
 	}
 	resolvePullOffset(b.offsets, c.Request(), h)
 	request := h
