@@ -243,9 +243,9 @@ const ownDLedgerPort = "enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerSelfId=
 
 func otherListenPort(in *installation) { keys(fmt.Sprint("listenPort=", freeBrokerPort(in.t)))(in) }
 
-func proxyWithDelayLevels(in *installation) {
+func proxyWithMetricCollector(in *installation) {
 	grpc, remoting := portOf(testkit.FreeAddr(in.t)), portOf(testkit.FreeAddr(in.t))
-	in.write("conf/rmq-proxy.json", fmt.Sprintf(`{"useDelayLevel":true,"grpcServerPort":%d,"remotingListenPort":%d}`, grpc, remoting))
+	in.write("conf/rmq-proxy.json", fmt.Sprintf(`{"metricCollectorMode":"on","grpcServerPort":%d,"remotingListenPort":%d}`, grpc, remoting))
 }
 
 func danglingLink(name string) func(*installation) {
@@ -318,7 +318,7 @@ var setups = []struct {
 	{name: "RocksDB users", change: javaUser, prints: "RocksDB data that the first start converts:\n  - users: 1\n  - ACLs: 0\n  - disk space: 1 MiB\n"},
 	{name: "route", change: keys("routes=none.conf"), problems: []string{"none.conf"}},
 	{name: "Proxy", change: files("conf/rmq-proxy.json", `{"authenticationEnabled":true}`), args: []string{"--enable-proxy"}, problems: []string{"rmq-proxy.json"}},
-	{name: "Proxy feature", change: proxyWithDelayLevels, args: []string{"--enable-proxy"}, prints: "useDelayLevel has no effect"},
+	{name: "Proxy feature", change: proxyWithMetricCollector, args: []string{"--enable-proxy"}, prints: "metricCollectorMode has no effect"},
 	{name: "everything", change: all(keys("authenticationEnable=true\nenableControllerMode=true\nfileReservedTime=-1\nbrokerPermission=9"), brokenACL, brokenTopics, brokenTimer,
 		truncate(segment), files("store/config/users/1.sst", "x", "store/batchconsumequeue/B/0/0", "x", "store/compaction/compactionLog/C/0/0", "x",
 			"store/config/topicQueueMapping.json", `{"topicQueueMappingInfoMap":{"S":{"bname":"a","hostedQueues":{0:[{"bname":"a","logicOffset":1000}]}}}}`)),
