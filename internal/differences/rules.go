@@ -219,8 +219,8 @@ var undetectable = []struct {
 		"If a load balancer sends PROXY headers, list it in proxyProtocolTrustedAddresses, or its connections are closed.",
 	},
 	{
-		[]string{"compaction", "batch-cq", "static-remapping", "code-container"},
-		"If you will create compacted or BatchCQ topics, remap static topics or use Broker containers, keep Apache RocketMQ for them.",
+		[]string{"compaction", "static-remapping", "code-container"},
+		"If you will create compacted topics, remap static topics or use Broker containers, keep Apache RocketMQ for them.",
 	},
 	{
 		[]string{"offsets-beyond", "reset-repeated"},
