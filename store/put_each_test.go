@@ -94,7 +94,8 @@ func TestPutCopiesStopsAtTheFirstRejectedMessage(t *testing.T) {
 	eachDisk(t, func(t *testing.T, fsys vfs.FS, cfg Config) {
 		s := newStore(t, fsys, cfg)
 		defer s.Close()
-		receipts, err := s.PutCopies([]*message.Message{newMessage("T", 0, "a"), newMessage("T", 0, "b"), {Topic: "T"}, newMessage("T", 0, "c")})
+		tooLarge := &message.Message{Topic: "T", Body: make([]byte, s.log.fileSize)}
+		receipts, err := s.PutCopies([]*message.Message{newMessage("T", 0, "a"), newMessage("T", 0, "b"), tooLarge, newMessage("T", 0, "c")})
 		require.ErrorIs(t, err, ErrMessageIllegal)
 		require.Len(t, receipts, 2)
 		require.Equal(t, int64(1), receipts[1].QueueOffset)

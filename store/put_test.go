@@ -75,7 +75,8 @@ func TestEmptyBodiesSurviveACrash(t *testing.T) {
 func TestBatchLargerThanASegmentIsRejected(t *testing.T) {
 	s := newStore(t, vfs.NewMem(), smallConfig("/store"))
 	defer s.Close()
-	m := *newMessage("T", 0, strings.Repeat("x", int(s.log.fileSize/2)))
+	m := *newMessage("T", 0, "half")
+	m.Body = make([]byte, s.log.fileSize/2)
 	_, err := s.PutBatch([]message.Message{m, m})
 	require.ErrorIs(t, err, ErrMessageIllegal)
 	require.Zero(t, s.Marks().Appended)
@@ -150,7 +151,7 @@ func TestInvalidBatchesAreRejected(t *testing.T) {
 		"empty":      nil,
 		"two queues": {*newMessage("T", 0, "1"), *newMessage("T", 1, "2")},
 		"two topics": {*newMessage("T", 0, "1"), *newMessage("U", 0, "2")},
-		"one bad":    {*newMessage("T", 0, "1"), {Topic: "T"}},
+		"one bad":    {*newMessage("T", 0, "1"), {Topic: "T", Body: make([]byte, s.log.fileSize)}},
 	} {
 		_, err := s.PutBatch(ms)
 		require.ErrorIs(t, err, ErrMessageIllegal, name)

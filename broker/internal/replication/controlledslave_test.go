@@ -5,7 +5,6 @@ package replication
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/election"
+	"rocketd/internal/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -36,7 +36,7 @@ func (m partialMaster) Call(_ context.Context, _ string, req *protocol.Command) 
 	text, _ := req.Field("offset")
 	offset, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || offset >= m.end {
-		return nil, errors.New(noRecordRemark)
+		return nil, failure.NotFound.Errorf(protocol.SystemError, "no message at %d", offset)
 	}
 	record, err := m.store.Record(offset)
 	if err == nil && m.other > 0 && offset == m.other {
