@@ -114,7 +114,7 @@ func grant(t *testing.T, c *target.Cluster, resource, action, from string) {
 func (u user) grpcContext(t *testing.T) context.Context {
 	mac := hmac.New(sha1.New, []byte(secretOf+u))
 	_, _ = mac.Write([]byte("now"))
-	return metadata.AppendToOutgoingContext(testkit.Context(t), "x-mq-client-id", "c", "x-mq-date-time", "now",
+	return metadata.AppendToOutgoingContext(testkit.Context(t), "x-mq-client-id", "c", "x-mq-language", "JAVA", "x-mq-date-time", "now",
 		"authorization", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, Signature=%X", u, mac.Sum(nil)))
 }
 
