@@ -20,9 +20,9 @@ var limitations = []limitation{
 		"The Broker stores this client's batch as one message.",
 		"Broker 会把该客户端的整批消息存为一条。",
 	}},
-	{"reply-empty_go", text{
-		"The Broker rejects an empty reply. This client's `CreateReplyMessage` drops the body, so set `Body` afterwards.",
-		"Broker 会拒绝空应答。该客户端的 `CreateReplyMessage` 会丢弃消息体，因此需要随后设置 `Body`。",
+	{"rolling-txn_grpc-rust", text{
+		"If its commit fails during the restart, this client gets no check, because it does not reopen its Telemetry stream.",
+		"如果提交在重启期间失败，该客户端收不到回查，因为它不会重新打开 Telemetry 流。",
 	}},
 }
 
