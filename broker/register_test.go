@@ -36,6 +36,7 @@ type fakeNamesrv struct {
 	reject       bool
 	rejected     int
 	readers      []string    // the groups that consume topic T on another Broker, which this server also plays
+	readersErr   error       // fails the query for them
 	other        *bareBroker // serves the consumer lists of that Broker
 
 	parentQueues []protocol.QueueData // the route of topic P
@@ -134,6 +135,9 @@ func (ns *fakeNamesrv) route(_ context.Context, c *remoting.Call, h *protocol.Ro
 }
 
 func (ns *fakeNamesrv) topicConsumers(_ context.Context, c *remoting.Call, _ *protocol.TopicConsumersHeader) (*protocol.Empty, error) {
+	if ns.readersErr != nil {
+		return nil, ns.readersErr
+	}
 	return nil, c.SetJSONBody(protocol.GroupList{GroupList: ns.readers})
 }
 

@@ -48,3 +48,16 @@ func TestAnAddedBrokerHoldsMessagesForTheMembersOfAnotherMaster(t *testing.T) {
 	require.Equal(t, "19 0 []", b.subscribe("A", 1).pulled(0), "the other members are unknown")
 	testkit.Eventually(t, func() bool { return b.pulled(0) == "0 2 [A]" }, "only B is held")
 }
+
+func TestAnAddedBrokerHoldsMessagesWhileItsScaleOutQueryFails(t *testing.T) {
+	ns := newFakeNamesrv(t)
+	ns.readers, ns.other = []string{"G"}, newHoldingBroker(t, true).subscribe("B", 1)
+	ns.readersErr = protocol.Errorf(protocol.SystemBusy, "busy")
+	b, _ := newRegisteringBroker(t, "127.0.0.1:"+ns.port, holdAllGroups)
+	ns.awaitRegistrations(t, 1)
+	b.awaitRegistered(0)
+	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
+	b.sendTags("C A B A")
+	require.Equal(t, "19 0 []", b.subscribe("A", 1).pulled(0), "the other members are unknown")
+	testkit.Eventually(t, func() bool { return b.pulled(0) == "0 2 [A]" }, "only B is held")
+}

@@ -19,6 +19,7 @@ func (b *Broker) newSubscriptions() *subscriptions.Table {
 		Cluster: func() subscriptions.Cluster { return b.cluster },
 		Publish: func() error { return b.replication.PublishLeases() },
 		Clock:   b.clock, NowMs: b.nowMs, Holds: b.groupHolds, Discard: b.accounting.Discard,
+		BootMs:  func() int64 { return b.lifecycle.bootMs },
 		GraceMs: func() int64 { return b.cfg.Load().SubscriptionHoldGraceMillis },
 		MayHold: func(name string) bool {
 			group, exists := b.groups.Get(name)
@@ -27,6 +28,7 @@ func (b *Broker) newSubscriptions() *subscriptions.Table {
 		MayHaveMembers: func(group string) bool {
 			return !b.replication.AcceptsWrites() || len(b.offsets.TopicsOf(group)) > 0 // a slave may lack the offsets
 		},
+		HasUnknownGroups: func(topic string) bool { return b.positions.HasUnknownGroups(topic) },
 		HandingOver: func() bool {
 			// An acting master can learn subscriptions that this master's list would lack at its return.
 			return b.replication.HandingOver() && !b.cfg.Load().EnableSlaveActingMaster

@@ -125,7 +125,7 @@ func TestACrashJustAfterARestartSkipsNoMessageOfANewSubscription(t *testing.T) {
 	}
 }
 
-func TestARestartedMasterWaitsOnlyForUnknownSubscriptions(t *testing.T) {
+func TestARestartedMasterWaitsForUnknownSubscriptions(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		m := newLiteModel(t, 1, 1)
 		m.must(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","attributes":{"+subscription.hold":"true"}}`)
@@ -136,18 +136,15 @@ func TestARestartedMasterWaitsOnlyForUnknownSubscriptions(t *testing.T) {
 			m.awaitMaster()
 		}
 		startHoldingGroup(m.g, m.master)
-		restart(holdGrace - 10*time.Second)
-		require.Equal(t, 1, pullTagA(m.g, m.master))
-		time.Sleep(holdGrace / 2)
-		require.Equal(t, 1, pullTagA(m.g, m.master), "the downtime is no part of the grace period")
+		restart(5 * time.Second)
+		require.Zero(t, pullTagA(m.g, m.master), "a member with a new filter may have started meanwhile")
+		time.Sleep(holdGrace)
+		require.Equal(t, 2, pullTagA(m.g, m.master))
 
 		m.kill()
 		require.Zero(t, pullTagA(m.g, m.master), "a member may have joined just before the crash")
-		time.Sleep(holdGrace / 2)
-		restart(0)
-		require.Zero(t, pullTagA(m.g, m.master), "a restart does not end the wait")
-		time.Sleep(holdGrace / 2)
-		require.Equal(t, 2, pullTagA(m.g, m.master), "nor does it start the wait again")
+		time.Sleep(holdGrace)
+		require.Equal(t, 2, pullTagA(m.g, m.master))
 
 		restart(holdGrace)
 		require.Zero(t, pullTagA(m.g, m.master), "the members may have changed")

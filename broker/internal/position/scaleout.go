@@ -143,7 +143,7 @@ func (t *Tracker) retryScaleOut(ctx context.Context, since map[string]time.Time)
 		if q.Failed == nil || now.Sub(first) >= scaleOutRetryTime {
 			skipping.add(q.Topic, q.Failed)
 			offsets.ClearUnknownGroups(q.Topic)
-		} else if t.hasUnknownGroups(q.Topic) { // the topic may have been deleted during the query
+		} else if t.HasUnknownGroups(q.Topic) { // the topic may have been deleted during the query
 			stillFailing[q.Topic] = first
 			offsets.MarkUnknownGroups(q.Topic, q.Pending)
 		}
@@ -154,7 +154,8 @@ func (t *Tracker) retryScaleOut(ctx context.Context, since map[string]time.Time)
 	return stillFailing
 }
 
-func (t *Tracker) hasUnknownGroups(topic string) bool {
+// HasUnknownGroups reports whether the query of a new topic must still be repeated.
+func (t *Tracker) HasUnknownGroups(topic string) bool {
 	_, marked := t.deps.Offsets.UnknownGroups(topic)
 	return marked
 }

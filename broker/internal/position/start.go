@@ -108,7 +108,7 @@ func (t *Tracker) StartsAtZero(group, topic string, queueID int32) bool {
 
 // firstMessageIsRecent is also true while a group without an offset may be one that reads the topic on another Broker.
 func (t *Tracker) firstMessageIsRecent(topic string, queueID int32) bool {
-	if t.hasUnknownGroups(topic) {
+	if t.HasUnknownGroups(topic) {
 		return true
 	}
 	if first, _, ok := t.store.QueueRange(topic, queueID); !ok || first > 0 {

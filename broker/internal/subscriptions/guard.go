@@ -76,6 +76,9 @@ func (t *Table) Guard(name, topic string, peer uint64, holds bool, requested *pr
 	if !holds && !t.differs(name, topic) || message.IsRetryTopic(topic) {
 		return nil
 	}
+	if holds && t.deps.HasUnknownGroups(topic) {
+		t.assumeScaledOut(name, topic)
+	}
 	graceMs := t.deps.GraceMs()
 	sinceMs := t.deps.NowMs() - graceMs
 	t.mu.RLock()

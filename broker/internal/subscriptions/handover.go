@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// handover.go: passes the subscriptions of the groups with a hold to the next master, or to this one after its restart, which
-// then need not wait for heartbeats. Only a master that stops or steps down lists them. A periodic list would lack the last
-// subscriptions before a crash, and the next master would skip their messages. Format: docs/format/tables.md, "Leases".
+// handover.go: passes the subscriptions of the groups with a hold to the next master, which then need not wait for heartbeats.
+// Only a master that stops or steps down lists them. A periodic list would lack the last subscriptions before a crash, and the
+// next master would skip their messages. Format: docs/format/tables.md, "Leases".
 
 package subscriptions
 
@@ -99,6 +99,9 @@ func (t *Table) Apply(snapshot []byte, shiftMs int64) error {
 
 // TakeOver makes the stored subscriptions count like those of members that have just left. A master calls it before its first
 // request. It ignores a list that is older than the grace period, because the members may have changed since.
+//
+// A list that is older than this process means that no running replica has taken over. A member with a new filter may have
+// started while there was no master, so the groups also wait for heartbeats.
 func (t *Table) TakeOver() {
 	nowMs, graceMs := t.deps.NowMs(), t.deps.GraceMs()
 	h := t.received.Swap(nil)
@@ -114,7 +117,9 @@ func (t *Table) TakeOver() {
 		}
 		g := newGroup()
 		g.holds = true
-		if saved.WaitMs > 0 {
+		if h.AtMs <= t.deps.BootMs() {
+			g.resumedMs = nowMs
+		} else if saved.WaitMs > 0 {
 			g.resumedMs = nowMs - max(graceMs-saved.WaitMs, 0)
 		}
 		for _, s := range saved.Subscriptions {

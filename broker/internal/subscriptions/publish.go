@@ -16,13 +16,6 @@ type publication struct {
 	published int64 // every list has the subscriptions up to this count
 	lists     int64 // counts the lists since all were last deleted
 	listedMs  int64 // the time of the newest list
-	running   *publishAttempt
-}
-
-// publishAttempt is one call of Deps.Publish, which concurrent requests share.
-type publishAttempt struct {
-	done chan struct{}
-	err  error
 }
 
 func (p *publication) noteList(nowMs int64) { p.lists, p.listedMs = p.lists+1, nowMs }
@@ -52,7 +45,7 @@ func (t *Table) lastUnpublished(name string) int64 {
 func (t *Table) Publish(name string) error {
 	added := t.lastUnpublished(name)
 	for done := added == 0; !done; { // a running attempt may have begun before the addition
-		if err := t.publishOnce(); err != nil {
+		if _, err, _ := t.publishing.Do("", func() (any, error) { return nil, t.publishOnce() }); err != nil {
 			return failure.Replicas.Errorf(protocol.SystemBusy, "failed to save a new subscription of the group %s for subscription.hold: %v", name, err)
 		}
 		t.mu.RLock()
@@ -62,27 +55,17 @@ func (t *Table) Publish(name string) error {
 	return nil
 }
 
-// publishOnce makes an attempt, or waits for the running one.
+// publishOnce makes one attempt, which concurrent requests share.
 func (t *Table) publishOnce() error {
 	p := &t.publication
-	t.mu.Lock()
-	if attempt := p.running; attempt != nil {
-		t.mu.Unlock()
-		<-attempt.done
-		return attempt.err
+	t.mu.RLock()
+	added, lists := p.added, p.lists
+	t.mu.RUnlock()
+	if err := t.deps.Publish(); err != nil {
+		return err
 	}
-	attempt, added, lists := &publishAttempt{done: make(chan struct{})}, p.added, p.lists
-	p.running = attempt
-	t.mu.Unlock()
-	defer close(attempt.done)
-
-	attempt.err = t.deps.Publish()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p.running = nil
-	if attempt.err != nil {
-		return attempt.err
-	}
 	p.published = added
 	if p.lists == lists { // no Snapshot has returned a list meanwhile, so all are deleted
 		p.lists = 0

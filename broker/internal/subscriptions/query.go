@@ -10,8 +10,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// queryTimeout limits a query of a consumer, or of the other masters.
+	// queryTimeout limits a query of a consumer, or of another master.
 	queryTimeout = 2 * time.Second
 	// A consumer with a larger response must wait for its heartbeat.
 	maxRunningInfoBytes     = 4 << 20
@@ -51,14 +51,14 @@ func NeedsQuery(c *remoting.Call, err error) bool {
 
 // Query records the subscriptions of the consumer on a connection, if it responds. The pulls of its queues share one request.
 func (t *Table) Query(ctx context.Context, peer remoting.Peer, name string) {
-	key, done := memberKey{strings.Clone(name), peer.ID()}, make(chan struct{})
-	if running, ok := t.queries.LoadOrStore(key, done); ok {
-		<-running.(chan struct{})
-		return
-	}
-	defer close(done)
-	defer t.queries.Delete(key)
+	_, _, _ = t.queries.Do(fmt.Sprint(peer.ID(), " ", name), func() (any, error) { // there is no result
+		t.query(ctx, peer, name)
+		return nil, nil
+	})
+}
 
+func (t *Table) query(ctx context.Context, peer remoting.Peer, name string) {
+	key := memberKey{name, peer.ID()}
 	ctx, cancel := clockwork.WithTimeout(ctx, t.deps.Clock, queryTimeout)
 	defer cancel()
 	header := &protocol.ConsumerRunningInfoHeader{ConsumerGroup: name, ClientID: cmp.Or(t.clientID(key), peer.RemoteAddr())}

@@ -44,11 +44,21 @@ func (t *Table) ScaledOut(name, topic string) {
 	t.expectCopy(g, strings.Clone(name), strings.Clone(topic))
 }
 
+// assumeScaledOut is ScaledOut for a group that may read a topic on a master that has not responded. Only the first call counts.
+func (t *Table) assumeScaledOut(name, topic string) {
+	g := t.lock(name)
+	defer t.mu.Unlock()
+	if !g.scaledOut[topic] {
+		t.expectCopy(g, strings.Clone(name), strings.Clone(topic))
+	}
+}
+
 // expectCopy requires mu.
 func (t *Table) expectCopy(g *group, name, topic string) {
 	if g.uncopied == nil {
-		g.uncopied = map[string]func(){}
+		g.uncopied, g.scaledOut = map[string]func(){}, map[string]bool{}
 	}
+	g.scaledOut[topic] = true
 	g.uncopied[topic] = sync.OnceFunc(func() {
 		run.Spawn("copy subscriptions", func() { t.copyFromMasters(name, topic) })
 	})
@@ -82,15 +92,24 @@ func (t *Table) queryMasters(name, topic string) topicSubscriptions {
 		if other.BrokerAddrs[0] == "" {
 			continue
 		}
-		req := protocol.NewRequest(protocol.GetConsumerListByGroup, &protocol.ConsumerListHeader{ConsumerGroup: name})
-		req.SetField(topicField, topic)
-		resp, err := t.deps.Cluster().Call(ctx, other.BrokerAddrs[0], req)
-		var body topicSubscriptions
-		if err == nil && fastjson.Unmarshal(resp.Body, &body) == nil && body.Complete {
+		if body := t.queryMaster(other.BrokerAddrs[0], name, topic); body.Complete {
 			return body
 		}
 	}
 	return topicSubscriptions{}
+}
+
+// queryMaster has its own timeout, so that a master that hangs does not keep the next one from being queried.
+func (t *Table) queryMaster(addr, name, topic string) (body topicSubscriptions) {
+	ctx, cancel := clockwork.WithTimeout(context.Background(), t.deps.Clock, queryTimeout)
+	defer cancel()
+	req := protocol.NewRequest(protocol.GetConsumerListByGroup, &protocol.ConsumerListHeader{ConsumerGroup: name})
+	req.SetField(topicField, topic)
+	resp, err := t.deps.Cluster().Call(ctx, addr, req)
+	if err != nil || fastjson.Unmarshal(resp.Body, &body) != nil {
+		return topicSubscriptions{}
+	}
+	return body
 }
 
 type consumerListHandler = remoting.Handler[protocol.ConsumerListHeader, protocol.Empty]

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/jonboulle/clockwork"
+	"golang.org/x/sync/singleflight"
 
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
@@ -36,13 +37,16 @@ type Deps struct {
 	Clock   clockwork.Clock
 	Cluster func() Cluster
 	NowMs   func() int64
+	BootMs  func() int64 // the start of the process, which outlives a change of the role
 	GraceMs func() int64
 	Holds   func(group string) bool
 	// MayHold is like Holds, but also true for a group that does not exist yet.
 	MayHold func(group string) bool
 	// MayHaveMembers reports whether a group that this Broker has not heard from may be running, as after a restart.
 	MayHaveMembers func(group string) bool
-	Discard        func(diagnostics.Discard, diagnostics.Place)
+	// HasUnknownGroups reports whether the other masters of a new topic have yet to name the groups that read it.
+	HasUnknownGroups func(topic string) bool
+	Discard          func(diagnostics.Discard, diagnostics.Place)
 	// HandingOver reports whether this Broker is a master that stops or steps down.
 	HandingOver func() bool
 	// Publish returns when a new Snapshot has replaced the earlier ones on every replica that may become master, including this one.
@@ -51,10 +55,11 @@ type Deps struct {
 
 // Table has the subscriptions of all groups. It is safe for concurrent use.
 type Table struct {
-	deps      Deps
-	differing atomic.Int64 // topics whose members disagree; while it is 0, a group without a hold needs no lookup
-	received  atomic.Pointer[handover]
-	queries   sync.Map // by memberKey, a channel that is closed when the running Query ends
+	deps       Deps
+	differing  atomic.Int64 // topics whose members disagree; while it is 0, a group without a hold needs no lookup
+	received   atomic.Pointer[handover]
+	queries    singleflight.Group // by connection and group
+	publishing singleflight.Group
 
 	mu          sync.RWMutex
 	groups      map[string]*group
@@ -72,7 +77,8 @@ type group struct {
 	added        int64 // publication.added after the group's last new subscription
 
 	// uncopied has the topics whose subscriptions another master has yet to supply, each with the function that requests them once.
-	uncopied map[string]func()
+	uncopied  map[string]func()
+	scaledOut map[string]bool // the topics that are or were in uncopied
 }
 
 type member struct {
