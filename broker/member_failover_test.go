@@ -113,6 +113,34 @@ func groupWithDisk(t *testing.T) (g *memberGroup, first *liveMember, disk *vfs.M
 	return g, first, disk
 }
 
+func TestAFormerMasterWithAnEmptyDiskReturnsNoOffsetsUntilItIsInSync(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g, first, _ := groupWithDisk(t)
+		first.stop()
+		g.master("<two>")
+		for _, m := range g.members[1:] {
+			m.stop()
+		}
+		first.disk = vfs.NewMem()
+		g.start(first)
+		<-first.Ready()
+		for _, code := range []int32{protocol.SearchOffsetByTimestamp, protocol.GetMaxOffset, protocol.GetMinOffset, protocol.ViewMessageByID} {
+			_, err := g.admin(first, code, "topic=T queueId=0 timestamp=1 offset=0", "")
+			require.ErrorContains(t, err, "is not in sync yet")
+		}
+		for _, m := range g.members[1:] {
+			g.start(m)
+		}
+		began := time.Now()
+		testkit.Eventually(t, func() bool {
+			_, err := g.admin(first, protocol.GetMaxOffset, "topic=T queueId=0", "")
+			return err == nil
+		}, "it serves lookups")
+		require.Less(t, time.Since(began), 10*time.Second)
+		require.True(t, g.elected().logs.contains(`"now":3`))
+	})
+}
+
 // A master with a full disk transfers leadership, and replicates as a slave once the disk has space.
 func TestAMasterWithAFullDiskResigns(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {

@@ -9,6 +9,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -105,7 +106,7 @@ const noRecord = "can not find message by the offset, "
 func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.Empty, error) {
 	rec, err := b.store.VerifiedRecord(h.PhyOffset)
 	if errors.Is(err, store.ErrNotFound) || err == nil && b.hasExpired(rec) {
-		return nil, b.missingMessage(c.Request(), noRecord, h.PhyOffset)
+		return nil, cmp.Or(checkRejoined(b), b.missingMessage(c.Request(), noRecord, h.PhyOffset))
 	}
 	if err != nil {
 		return nil, b.readError(err)

@@ -161,9 +161,9 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	// This also checks the permission on the stored message's topic; Java compares it with the optional topic in the request.
 	remoting.Handle(m, protocol.ViewMessageByID, l.query, b.viewMessage, remoting.Needs(protocol.Get), remoting.NeedsBy(stored.messageAt("offset", protocol.Get)))
 	// Offset lookups accept the Sub permission too. For the minimum, Java requires Get, which stalls consumers that only have Sub.
-	remoting.Handle(m, protocol.SearchOffsetByTimestamp, l.admin, forThisBroker(b, b.searchOffset), remoting.Needs(protocol.Sub|protocol.Get))
-	remoting.Handle(m, protocol.GetMaxOffset, l.admin, forThisBroker(b, b.maxOffset), remoting.Needs(protocol.Sub|protocol.Get))
-	remoting.Handle(m, protocol.GetMinOffset, l.admin, forThisBroker(b, b.minOffset), remoting.Needs(protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.SearchOffsetByTimestamp, l.admin, offsetLookup(b, b.searchOffset), remoting.Needs(protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.GetMaxOffset, l.admin, offsetLookup(b, b.maxOffset), remoting.Needs(protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.GetMinOffset, l.admin, offsetLookup(b, b.minOffset), remoting.Needs(protocol.Sub|protocol.Get))
 
 	// The handlers are in offset.go.
 	remoting.Handle(m, protocol.QueryConsumerOffset, l.consumer, forThisBroker(b, b.queryConsumerOffset), remoting.Needs(protocol.Sub|protocol.Get))

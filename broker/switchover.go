@@ -13,6 +13,7 @@ import (
 
 	"rocketd/broker/internal/switchover"
 	"rocketd/internal/base/run"
+	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -50,6 +51,27 @@ func (b *Broker) pauseClients(ctx context.Context) (resume func()) {
 }
 
 func (b *Broker) handingOver() bool { return b.gate.HandingOver() }
+
+// checkRejoined rejects a lookup on a replica that has just started and is not in sync yet. Clients may still take it for the
+// master. If its disk was replaced, they would get offset 0 for any time, and consume the whole queue again.
+func checkRejoined(b *Broker) error {
+	const outdatedRoutesMs = 60_000
+	restarted := b.nowMs()-b.lifecycle.bootMs < outdatedRoutesMs && b.lifecycle.lastMaster.UnixMilli() <= 0
+	if restarted && b.replication.OutsideSyncStateSet() {
+		return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker has just started as a slave and is not in sync yet")
+	}
+	return nil
+}
+
+// offsetLookup wraps the handler of a request for an offset of a queue.
+func offsetLookup[Req, Resp any](b *Broker, handle remoting.Handler[Req, Resp]) remoting.Handler[Req, Resp] {
+	return forThisBroker(b, func(ctx context.Context, c *remoting.Call, req *Req) (*Resp, error) {
+		if err := checkRejoined(b); err != nil {
+			return nil, err
+		}
+		return handle(ctx, c, req)
+	})
+}
 
 // closeClient closes the connections to other servers. A NameServer drops the registration of a closed connection, so during a
 // change of the role they stay open until the next Brokers have registered.

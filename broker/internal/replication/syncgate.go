@@ -130,6 +130,15 @@ func (m *Manager) checkInSync(ctx context.Context) error {
 	return nil
 }
 
+// OutsideSyncStateSet reports whether this is the slave of an elected master, and is not known to have all confirmed messages.
+func (m *Manager) OutsideSyncStateSet() bool {
+	if m.epoch == nil || m.slave == nil {
+		return false
+	}
+	state, _, _ := m.epoch.voter.Look()
+	return !slices.Contains(state.InSync, m.epoch.self)
+}
+
 // checkInSync queries the master, because this slave's own view may date from before its restart.
 func (s *slave) checkInSync(ctx context.Context) error {
 	addr := s.masterAddr()
