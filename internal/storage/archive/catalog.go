@@ -196,8 +196,8 @@ func (c *catalog) view(q Queue, deletedAt int64, read func(spans spanList)) {
 // spanAt returns the span that has an offset, preferring a healthy object. Otherwise next is the start of the following one.
 func spanAt(spans spanList, offset int64) (found span, next int64) {
 	after := spans.search(func(s *span) bool { return s.first > offset })
-	for i := after - 1; i >= 0 && spans.at(after-1).phy()-spans.at(i).phy() < maxFileBytes; i-- {
-		if s := spans.at(i); offset < s.end() && (found.object == nil || s.object.healthy()) {
+	for _, s := range spans.overlapping(after - 1) {
+		if offset < s.end() && (found.object == nil || s.object.healthy()) {
 			if found = *s; s.object.healthy() {
 				break
 			}

@@ -201,3 +201,16 @@ func BenchmarkWriteLargeArchive(b *testing.B) {
 		require.NoError(b, os.WriteFile(filepath.Join(*largeDir, w.name.String()), data, 0o644))
 	}
 }
+
+// Two masters can archive the same messages, so that the object that begins last is not the one that ends last.
+func TestOffsetByTimeWithOverlappingObjects(t *testing.T) {
+	a, _ := openListed(t, goldenDisk(t, nil))
+	key := goldenQueues[0]
+	const offset = goldenFirst + 1
+	phy, storeMs := goldenPhy(0, offset), int64(goldenMs+offset)
+	inner := block{queueKey: key, first: offset, end: offset + 1, firstMs: storeMs, lastMs: storeMs, firstPhy: phy, lastPhy: phy}
+	a.catalog.add(objectName{lastPhy: phy, lastMs: storeMs}, 1, &index{blocks: []block{inner}})
+	found, err := a.OffsetByTime(laterLog{}.Queue(key.topic, key.id), goldenMs+goldenEnd)
+	require.NoError(t, err)
+	require.EqualValues(t, goldenEnd, found)
+}

@@ -198,6 +198,17 @@ func (l spanList) search(reached func(*span) bool) int {
 	return from - l.from + sort.Search(to-from, func(i int) bool { return reached(q.at(from + i)) })
 }
 
+// overlapping yields the span at a position, if there is one, and then the earlier spans that may overlap it and end later.
+func (l spanList) overlapping(last int) iter.Seq2[int, *span] {
+	return func(yield func(int, *span) bool) {
+		for i := last; i >= 0 && l.at(last).phy()-l.at(i).phy() < maxFileBytes; i-- {
+			if !yield(i, l.at(i)) {
+				return
+			}
+		}
+	}
+}
+
 // all yields the spans, each of which is valid until the next. It bypasses the cache of pages.
 func (l spanList) all() iter.Seq[*span] {
 	return func(yield func(*span) bool) {

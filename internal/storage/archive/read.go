@@ -78,8 +78,8 @@ func (a *Archive) First(q Queue, sinceMs int64) int64 {
 // firstReaching returns the first span with a message that was stored at or after a time.
 func firstReaching(spans spanList, sinceMs int64) int {
 	i := spans.search(func(s *span) bool { return s.lastMs >= sinceMs })
-	for j := i - 1; j >= 0 && spans.at(i-1).phy()-spans.at(j).phy() < maxFileBytes; j-- { // an earlier span may overlap and end later
-		if spans.at(j).lastMs >= sinceMs {
+	for j, earlier := range spans.overlapping(i - 1) {
+		if earlier.lastMs >= sinceMs {
 			return firstReaching(spans.prefix(j+1), sinceMs)
 		}
 	}
@@ -234,8 +234,8 @@ func (a *Archive) OffsetByTime(q Queue, sinceMs int64) (int64, error) {
 	before := int64(-1)
 	if err := a.inspect(q, func(spans spanList) {
 		i := firstReaching(spans, sinceMs)
-		if i > 0 {
-			before = spans.at(i - 1).end()
+		for _, earlier := range spans.overlapping(i - 1) {
+			before = max(before, earlier.end())
 		}
 		if i < spans.len() {
 			s = *spans.at(i)
