@@ -106,7 +106,8 @@ func losesBothCopies(h *history.History, f history.Fault) bool {
 	}
 	recoveredAt := f.End + aftermath
 	for _, other := range h.Faults { // in the order of their starts
-		if (other.Broker != f.Broker && other.Effect != history.Network) || !overlaps(other, f.Start-aftermath, recoveredAt) {
+		hidesSlave := other.NameServer && other.Effect == history.Network
+		if (other.Broker != f.Broker && !hidesSlave) || !overlaps(other, f.Start-aftermath, recoveredAt) {
 			continue
 		}
 		if other.Slave && losesPower(h, other) {

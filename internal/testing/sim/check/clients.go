@@ -102,12 +102,20 @@ func (c *checker) mustAccept(send *history.Op) bool {
 	switch {
 	case anyOverlaps(v.down, send.Start, send.End), c.mayLackTopic(send), c.proxyMayLackRoute(send, v):
 		return false
-	case v.Timeout > 0 && v.Timeout < maxSwitchPause && c.elections(send.Queue.Broker, send.Start-maxSwitchPause, send.End+maxSwitchPause) != nil:
+	case v.Timeout > 0 && v.Timeout < maxSwitchPause && c.mayWaitForSwitch(send):
 		return false
 	case anyOverlaps(v.stale, send.Start, send.Start) && c.isMisrouted(send, v):
 		return false
 	}
 	return !c.mayUseDeadConnection(send) && !c.sharesConnectionWithTimeout(send, v)
+}
+
+// mayWaitForSwitch reports whether electMaster has changed the master around the time of a send.
+func (c *checker) mayWaitForSwitch(send *history.Op) bool {
+	from, to := send.Start-maxSwitchPause, send.End+maxSwitchPause
+	return c.elections(send.Queue.Broker, from, to) != nil && slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
+		return f.Effect == history.Switch && c.affects(f, send.Queue.Broker) && overlaps(f, from-maxSwitchPause, to)
+	})
 }
 
 // sharesConnectionWithTimeout reports whether a request to a failed replica group timed out during a send to another

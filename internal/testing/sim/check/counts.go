@@ -77,11 +77,17 @@ func (c *Counts) Add(other Counts) {
 	add(c.Exceptions, other.Exceptions)
 }
 
-// Rare describes the checks that have hardly applied in a sweep.
-func (c Counts) Rare() (rare []string) {
+// RareSends is the part of Rare that holds without the regression plans.
+func (c Counts) RareSends() []string {
 	if 3*c.Checks[checkedSend] < c.Sends {
-		rare = append(rare, "less than a third of the sends had to succeed")
+		return []string{"less than a third of the sends had to succeed"}
 	}
+	return nil
+}
+
+// Rare describes the checks that have hardly applied in a sweep.
+func (c Counts) Rare() []string {
+	rare := c.RareSends()
 	for _, name := range slices.Sorted(maps.Keys(minimums)) {
 		if c.Checks[name] < minimums[name] {
 			rare = append(rare, fmt.Sprintf("%s applied %d times, and needs %d", name, c.Checks[name], minimums[name]))

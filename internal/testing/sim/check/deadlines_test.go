@@ -50,6 +50,7 @@ func verify(t *testing.T, settings history.Settings, s history.Subscription, eve
 	const interval = 30 * time.Second
 	h := parse(t, settings, s, "0 master x; "+events)
 	h.Describe("java", history.Client{Timeout: 3 * time.Second, RouteRefresh: interval, Heartbeat: interval, PollTimeout: interval})
+	h.Describe("quick", history.Client{Timeout: time.Second})
 	h.Describe("proxied", history.Client{Timeout: 3 * time.Second, RouteRefresh: interval, GRPC: true, Path: history.ViaProxy})
 	violations, counts := Verify(h)
 	for _, v := range violations {
@@ -106,6 +107,8 @@ func TestSendsMayFailOnlyUntilTheDeadline(t *testing.T) {
 		{"controller", controlled, "100 !kill role=controller for=20", "at=x", 100},
 		{"clock", pair, "100 !clock-step", "at=x", 100},
 		{"electMaster", threeElected, "100 !switch; 100.2 master y", "at=x by=java", 100},
+		{"electMaster with a short timeout", threeElected, "100 !switch; 100.2 master y", "at=x by=quick", 103},
+		{"failover with a short timeout", threeElected, "100 !kill for=60 at=x; 104 master y", "at=y by=quick", 105},
 	} {
 		failAt := func(second int) Kind {
 			got, _ := verify(t, tc.settings, history.Subscription{}, fmt.Sprintf("%s; %d.5 send m outcome=failed %s", tc.faults, second, tc.send))
@@ -135,6 +138,7 @@ func TestDeliveriesMayBeLateOnlyUntilTheDeadline(t *testing.T) {
 		{strict, "90 send m class=scheduled due=105; 100 !kill role=slave for=60", "", 170},
 		{strictAsync, "90 send m class=scheduled due=105; 100 !kill role=slave for=60", "", 110},
 		{acting, "90 send m class=scheduled due=105 workload=canary; 100 !kill for=200", "broker=b", 120},
+		{acting, "99 send m; 100 !kill for=200 broker=b", "", 104},
 	} {
 		for second, want := range map[int]Kind{tc.deadline - 1: "", tc.deadline + 1: Late} {
 			events := fmt.Sprintf("%s; %d consume m %s", tc.events, second, tc.consumer)
@@ -147,6 +151,7 @@ func TestDeliveriesMayBeLateOnlyUntilTheDeadline(t *testing.T) {
 func TestUnrelatedFaultsExcuseNothing(t *testing.T) {
 	var (
 		single = history.Settings{Mode: history.Single}
+		acting = history.Settings{Mode: history.ActingMaster}
 		skewed = history.Settings{Mode: history.Elected, ClockSkew: 10 * time.Second}
 	)
 	const (
@@ -165,6 +170,8 @@ func TestUnrelatedFaultsExcuseNothing(t *testing.T) {
 		{threeElected, committed + "24 !clock-step; 26 consume m", Duplicate},
 		{threeElected, committed + "24 !switch; 25 master y; 26 consume m", Duplicate},
 		{threeElected, "10 !kill for=60; 12 master y; " + committed + "26 consume m", Duplicate},
+		{acting, committed + "24 !kill; 26 consume m", ""},
+		{acting, committed + "24 !kill broker=b; 26 consume m", Duplicate},
 		{skewed, scheduled + "23 recall m; 29 consume m", Recalled},
 		{skewed, scheduled + "22 master y; 23 recall m; 29 consume m", ""},
 		{single, "1 send m class=proxied broker=; 2 !power-loss holds=m", ""},

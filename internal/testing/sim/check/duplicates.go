@@ -58,10 +58,10 @@ func (c *checker) checkCopies(m *message) {
 			allowed = c.proxyRetries(m)
 		case history.Delayed:
 			if !c.deliveredWhileActing(m, previous, this) {
-				allowed = c.repeats(delayLevels, m.send.Start, previous.End, this)
+				allowed = c.repeatsOf(m, delayLevels, m.send.Start, previous.End, this)
 			}
 		case history.Scheduled, history.Transactional:
-			allowed = c.proxyRetries(m) + c.repeats(forwarded, m.send.Start, previous.End, this)
+			allowed = c.proxyRetries(m) + c.repeatsOf(m, forwarded, m.send.Start, previous.End, this)
 		}
 		if i > allowed {
 			c.report(StoredTwice, this, "is stored %d times; failures excuse %d duplicates", len(copies), allowed)
@@ -112,7 +112,7 @@ func (c *checker) checkDuplicates(m *message, s history.Subscription) {
 	}
 	if requests := group.of(history.SendBack).where(possible); requests != nil {
 		retries := deliveries.where(func(op *history.Op) bool { return op.Queue.Topic != s.Topic }).distinct()
-		if n := len(retries); n > len(requests) && n > len(requests)*(1+c.repeats(delayLevels, requests[0].Start, retries[n-2].End, retries[n-1])) {
+		if n := len(retries); n > len(requests) && n > len(requests)*(1+c.repeatsOf(m, delayLevels, requests[0].Start, retries[n-2].End, retries[n-1])) {
 			c.report(Duplicate, retries[n-1], "was retried %d times after %d requests", n, len(requests))
 		}
 	}
@@ -239,7 +239,7 @@ func (c *checker) checkPopped(m *message, s history.Subscription, earlier ops, a
 	if s.Ordered || len(earlier) > 1 || earlier[0].Queue.Topic != s.Topic {
 		undone = progress
 	}
-	copies += c.repeats(undone, m.send.Start, changed, again)
+	copies += c.repeatsOf(m, undone, m.send.Start, changed, again)
 	switch {
 	case acked >= copies:
 		c.report(Duplicate, again, "came again after %d confirmed acks of group %s; failures excuse %d duplicates", acked, s.Group, copies-1)

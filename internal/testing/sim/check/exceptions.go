@@ -25,9 +25,12 @@ const (
 	lateAck        exception = "late-ack"
 	lostLock       exception = "lost-lock"
 	lostRetry      exception = "lost-retry"
+	forwarding     exception = "forwarding"
 )
 
-var exceptions = []exception{duringFault, stalled, staleRoute, lateRequest, clockSkew, openConnection, proxyRetry, rebalance, lateAck, lostLock, lostRetry}
+var exceptions = []exception{
+	duringFault, stalled, staleRoute, lateRequest, clockSkew, openConnection, proxyRetry, rebalance, lateAck, lostLock, lostRetry, forwarding,
+}
 
 // except returns applies, and counts the exception if it does. Call it last in a condition, so that the count shows
 // whether the exception is needed.

@@ -37,9 +37,26 @@ func (c *checker) classifyFaults() {
 
 func overlaps(f history.Fault, from, to time.Duration) bool { return f.Start <= to && f.End >= from }
 
-// affects reports whether f can concern the state of a replica group. An acting master moves messages between groups.
+// affects reports whether f can concern the state of a replica group.
 func (c *checker) affects(f history.Fault, broker string) bool {
-	return f.Broker == broker || f.Broker == "" || broker == "" || c.Mode == history.ActingMaster
+	return f.Broker == broker || f.Broker == "" || broker == ""
+}
+
+// mayBeForwarded reports whether an acting master may have moved m, or its retry, to another replica group before seen.
+func (c *checker) mayBeForwarded(m *message, seen *history.Op) bool {
+	return slices.ContainsFunc(c.Faults, func(f history.Fault) bool {
+		return startsActingMaster(c.History, f) && c.affects(f, m.send.Queue.Broker) && overlaps(f, m.send.Start-recoveryTime, seen.End)
+	})
+}
+
+// repeatsOf is repeats for the state of one message, which depends on every replica group once it is forwarded.
+func (c *checker) repeatsOf(m *message, s state, from, to time.Duration, seen *history.Op) int {
+	anywhere := *seen
+	anywhere.Queue.Broker = ""
+	if c.except(forwarding, c.mayBeForwarded(m, seen) && len(c.undoing(s, from, to, &anywhere)) > len(c.undoing(s, from, to, seen))) {
+		seen = &anywhere
+	}
+	return c.repeats(s, from, to, seen)
 }
 
 // horizon returns the time of the oldest change that f may undo. The window does not run during other faults that

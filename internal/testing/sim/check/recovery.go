@@ -116,7 +116,7 @@ func (c *checker) checkLatency(m *message, s history.Subscription) {
 		limit += c.ClockSkew
 	}
 	pauses := c.pauses(first)
-	if m.send.Queue.Broker != first.Queue.Broker || c.Mode == history.ActingMaster {
+	if m.send.Queue.Broker != first.Queue.Broker || c.mayBeForwarded(m, first) {
 		for _, o := range c.outagesOf("") {
 			pauses = append(pauses, o.span)
 		}

@@ -86,13 +86,14 @@ func (c *cluster) checkConfirmed(h *host, r workload.Record) {
 const catchUpTime = 30 * time.Second
 
 // mayLag reports whether a synchronous slave may lack delivered messages. With strictConfirmOffset that takes the loss of its disk.
+// Otherwise it takes a fault in its group, or of a NameServer, from which a slave learns its master's address.
 func (c *cluster) mayLag(slave *host) bool {
 	since := c.history.Now() - catchUpTime
 	return slices.ContainsFunc(c.history.Snapshot().Faults, func(f history.Fault) bool {
 		if c.history.StrictConfirm {
 			return f.End >= since && f.Host == slave.name && f.Effect == history.DiskLoss
 		}
-		return f.End >= since && (f.Broker == slave.group.name || f.NameServer || f.Effect == history.Network)
+		return f.End >= since && (f.Broker == slave.group.name || f.NameServer)
 	})
 }
 

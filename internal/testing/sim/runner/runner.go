@@ -56,11 +56,24 @@ func Main(command, args []string, out io.Writer) int {
 		fmt.Fprintln(out, "FAIL: the fixed seeds no longer reach these paths; add a regression plan for each:", unreached)
 		return 1
 	}
-	if rare := r.summary.counts.Rare(); r.isRepresentative() && len(rare) > 0 {
+	if rare := r.rareChecks(); len(rare) > 0 {
 		fmt.Fprintln(out, "FAIL: these checks hardly apply:", strings.Join(rare, "; "))
 		return 1
 	}
 	return min(r.summary.total.failed, 1)
+}
+
+// rareChecks describes the checks that should have applied more often in this sweep.
+func (r *runner) rareChecks() []string {
+	const minRuns = 100
+	defaultPlans := r.pinFlags == "" && r.planFile == "" && !r.regressions && !r.ci
+	switch {
+	case r.isRepresentative():
+		return r.summary.counts.Rare()
+	case defaultPlans && r.summary.total.runs >= minRuns:
+		return r.summary.counts.RareSends()
+	}
+	return nil
 }
 
 // isRepresentative reports whether the sweep has run the plans in which every check must apply.

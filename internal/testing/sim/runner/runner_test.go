@@ -96,3 +96,13 @@ func TestCIFailsIfChecksHardlyApply(t *testing.T) {
 	r.runs = 5
 	require.False(t, r.isRepresentative())
 }
+
+func TestLongSweepFailsIfFewSendsHadToSucceed(t *testing.T) {
+	worker := func(required int) []string {
+		return []string{"echo", fmt.Sprintf(`{"Counts":{"Sends":9,"Checks":{"send":%d}}}`, required)}
+	}
+	require.Contains(t, sim(t, worker(2), 1, "-n 100"), "less than a third of the sends")
+	sim(t, worker(3), 0, "-n 100")
+	sim(t, worker(2), 0, "-n 5")
+	sim(t, worker(2), 0, "-n 100 -mode single")
+}
