@@ -68,6 +68,19 @@ func TestArchiveTypoStopsTheStart(t *testing.T) {
 	}
 }
 
+func TestATypoInStrictConfirmOffsetStopsTheStart(t *testing.T) {
+	type config struct {
+		Strict bool `conf:"strictConfirmOffset"`
+	}
+	for text, want := range map[string]string{
+		"strictConfirmOfset=true":  "did you mean strictConfirmOffset? The server does not start with a misspelled durability setting",
+		"strictConfirmOffset=ture": "must be true or false",
+	} {
+		_, err := Load(mustWrite(t, text), &config{})
+		require.ErrorContains(t, err, want, text)
+	}
+}
+
 func TestHarmlessSecurityTypoOnlyWarns(t *testing.T) {
 	for _, text := range []string{
 		"aclEnable=no", "enableAcl=false", "aclEnable=true\nenableAcl=true", "enableAcl=true\nauthenticationEnabled=true",

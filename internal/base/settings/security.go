@@ -44,9 +44,12 @@ func Protects(key, value string) bool {
 // archiveKeys are checked for typos like securityKeys, because a Broker without them deletes messages.
 var archiveKeys = []string{"archiveUrl", "archiveReservedTime", "archiveUnconsumedTime"}
 
-// IsSecuritySwitch reports whether key is a boolean of cfg that enables a security feature.
+// durabilityKeys are checked likewise. Misspellings of older keys of this kind only warn, as in earlier releases.
+var durabilityKeys = []string{"strictConfirmOffset"}
+
+// IsSecuritySwitch reports whether key is a boolean of cfg that enables a security feature, or is one of durabilityKeys.
 func IsSecuritySwitch(cfg any, key string) bool {
-	return Type(cfg, key) == "bool" && key != "tls.test.mode.enable" && slices.Contains(securityKeys, key)
+	return Type(cfg, key) == "bool" && key != "tls.test.mode.enable" && slices.Contains(slices.Concat(securityKeys, durabilityKeys), key)
 }
 
 // MeansOff reports whether value is a common spelling of false.
@@ -83,7 +86,7 @@ func similarSecurityKey(cfg any, key string) string {
 		written = "authentication"
 	}
 	best, least := "", typos+1
-	for _, candidate := range slices.Concat(securityKeys, archiveKeys) {
+	for _, candidate := range slices.Concat(securityKeys, archiveKeys, durabilityKeys) {
 		d := distance(written, stem(candidate), least)
 		if len(stem(candidate)) < shortKey && d > 0 {
 			d = 2 * distance(letters(key), letters(candidate), least) // allow only one typo in a short key
@@ -108,8 +111,11 @@ func stem(key string) string { return enableWord.ReplaceAllString(letters(key), 
 // SecurityTypo returns the startup error for key, which is a misspelling of the security key meant.
 func SecurityTypo(key, meant string) error {
 	kind := "security"
-	if slices.ContainsFunc(archiveKeys, func(name string) bool { return strings.HasSuffix(letters(meant), letters(name)) }) { // meant may be a variable's name
+	isMeant := func(name string) bool { return strings.HasSuffix(letters(meant), letters(name)) } // meant may be a variable's name
+	if slices.ContainsFunc(archiveKeys, isMeant) {
 		kind = "archive"
+	} else if slices.ContainsFunc(durabilityKeys, isMeant) {
+		kind = "durability"
 	}
 	return fmt.Errorf("unknown key %s, did you mean %s? The server does not start with a misspelled %s setting", key, meant, kind)
 }
