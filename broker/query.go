@@ -45,6 +45,9 @@ func (b *Broker) queryMessage(_ context.Context, c *remoting.Call, h *protocol.Q
 	result := &protocol.QueryMessageResult{}
 	if limit > 0 {
 		_, unconfirmed := c.Request().Field(dedup.ExtDurable) // confirmDurable waits for them
+		if err := b.replication.CheckConfirmOffset(); err != nil && !unconfirmed {
+			return nil, err
+		}
 		body, err := b.messagesByKey(h, unique, unconfirmed, limit, result)
 		if err != nil {
 			return nil, err

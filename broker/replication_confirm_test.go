@@ -167,6 +167,8 @@ func TestAStrictMasterDeliversNothingThatItsSlaveLacks(t *testing.T) {
 				p.master = p.run(p.masterDisk, syncMastering)
 				require.Equal(t, map[int32]int64{0: 2}, p.master.offsets.QueryAll("G", "T"), "offsets are saved without the slave")
 				require.Equal(t, protocol.SystemBusy, p.serve(p.master, protocol.PullMessage, pullFields("T", 3, "")))
+				require.Equal(t, protocol.SystemBusy, p.serve(p.master, protocol.GetMaxOffset, "topic=T queueId=0"))
+				require.Equal(t, protocol.SystemBusy, p.serve(p.master, protocol.QueryMessage, "topic=T key=k maxNum=1 beginTimestamp=0 endTimestamp=1"))
 				if remedy == "slave" {
 					p.runSlave()
 				} else {
@@ -215,6 +217,68 @@ func TestASynchronousMasterWaitsForTheSlaveWithTheOnlyCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlaveFlushesForAStrictMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.StrictConfirmOffset = c.BrokerID == 0 })
+		p.send("T", 1)
+		require.Equal(t, p.master.store.Marks().Appended, p.slave.store.Marks().Flushed)
+	})
+}
+
+// A consumer commits its offset after a retry with the status FLUSH_SLAVE_TIMEOUT, but not after its own timeout of 3 s.
+func TestAnUnreplicatedRetryGetsNoStatusBeforeTheConsumersTimeout(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.SlaveTimeout = 1000 })
+		p.gate.close()
+		sent := p.begin(protocol.SendMessage, sendFields("%RETRY%G", "properties="+props("DELAY=3")), "m")
+		time.Sleep(5 * time.Second)
+		p.gate.open()
+		require.Equal(t, protocol.Success, (<-sent).Code)
+	})
+}
+
+func TestAMasterWaitsForItsSlaveIfItBecameStrictOnlyAfterThePowerLoss(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.NamesrvAddr = "names:9876" })
+		p.serveNames("names:9876")
+		time.Sleep(time.Minute) // the master saves its slave's address
+		disk := p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
+		require.NoError(t, p.master.stop())
+		require.NoError(t, p.slave.stop())
+
+		cfg := testConfig()
+		syncMastering(&cfg)
+		strictConfirm(&cfg)
+		waiting, err := New(cfg, Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial})
+		require.NoError(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() { ended <- waiting.Run(ctx) }()
+		time.Sleep(2 * time.Minute)
+		require.ErrorContains(t, waiting.CheckReady(), "only a slave may have acknowledged messages")
+		cancel()
+		require.NoError(t, <-ended)
+	})
+}
+
+func TestAPromotedSlaveGetsMissingMessagesFromAnotherSlave(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, nil)
+		require.NoError(t, p.slave.stop())
+		outdated := p.slaveDisk
+		p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
+		p.runSlave()
+		time.Sleep(7 * time.Second)
+		p.send("T", 2)
+		require.NoError(t, p.master.stop())
+
+		p.serveNames("names:9876")
+		p.runMaster(outdated)
+		require.Equal(t, 5, p.visibleEnd())
+	})
 }
 
 func TestAnUncleanPromotionIsReported(t *testing.T) {

@@ -33,3 +33,14 @@ func TestAnAsynchronousMasterFsyncsAndReplicatesAForwardedMessage(t *testing.T) 
 		require.Less(t, time.Since(began), time.Second, "a slave that is down does not delay deliveries")
 	})
 }
+
+// The acting master drops its copy after FLUSH_SLAVE_TIMEOUT, so the promotion of the stalled slave would lose the message.
+func TestASynchronousMasterFailsAForwardedMessageThatItsSlaveLacks(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) { c.EnableSlaveActingMaster, c.SkipPreOnline = true, true })
+		p.gate.close()
+		forwarded := p.begin(protocol.SendMessage, sendFields("T", rpc.ExtAwaitDisk+"=true"), "m")
+		require.Equal(t, protocol.ServiceNotAvailable, (<-forwarded).Code)
+		p.gate.open()
+	})
+}

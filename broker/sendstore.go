@@ -14,6 +14,7 @@ import (
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/stats"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -135,6 +136,8 @@ func (b *Broker) whenDurable(c *remoting.Call, s *pendingSend, endOffset int64, 
 	}
 	missing := b.replication.SendDurability(c.Request())
 	if s.isRetry {
+		// The consumer commits its offset after any status, even FLUSH_SLAVE_TIMEOUT, so its own timeout must end first.
+		c.Request().SetField(rpc.ExtAwaitDisk, "true")
 		missing |= durable.Disk
 	} else if missing == 0 || s.noWait {
 		return result, nil

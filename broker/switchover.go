@@ -5,6 +5,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -66,7 +67,7 @@ func checkRejoined(b *Broker) error {
 // offsetLookup wraps the handler of a request for an offset of a queue.
 func offsetLookup[Req, Resp any](b *Broker, handle remoting.Handler[Req, Resp]) remoting.Handler[Req, Resp] {
 	return forThisBroker(b, func(ctx context.Context, c *remoting.Call, req *Req) (*Resp, error) {
-		if err := checkRejoined(b); err != nil {
+		if err := cmp.Or(checkRejoined(b), b.replication.CheckConfirmOffset()); err != nil {
 			return nil, err
 		}
 		return handle(ctx, c, req)

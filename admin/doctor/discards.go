@@ -185,7 +185,7 @@ func (d Discards) explain(f *Finding) {
 		f.WayOut = say.T("Raise readQueueNums with updateTopic --keep -r.")
 	case diagnostics.CausePossibleLoss:
 		f.Level, f.What = Watch, say.T("may have lost acknowledged messages")
-		f.WayOut = say.T("Compare with the producers' logs, and send the missing messages again. SYNC_FLUSH with synchronous replication prevents such a loss.")
+		f.WayOut = say.T("Compare with the producers' logs, and resend what is missing. Let each group catch up, then reset it to before the failure.")
 	default:
 		f.Level, f.What = Watch, say.T("{1} {1|message was|messages were} discarded: {2}", d.Count, d.Cause)
 		f.WayOut = say.T("The Broker's logs name the cause.")

@@ -49,6 +49,8 @@ type Sends struct {
 	timeouts func() Timeouts
 	strict   bool // a replication timeout fails the send instead of returning FLUSH_SLAVE_TIMEOUT
 
+	strictForwards bool // strict, but only for sends with rpc.ExtAwaitDisk
+
 	mu           sync.Mutex
 	waiting      []send // the waiting sends, oldest first
 	least        need   // the lowest slave count and the lowest offset that any send waits for
@@ -100,6 +102,9 @@ func New(clock clockwork.Clock, limit int, timeouts func() Timeouts) *Sends {
 // Strict makes sends fail if replication times out. Otherwise they return FLUSH_SLAVE_TIMEOUT, which clients treat as
 // stored. Call it before Add.
 func (s *Sends) Strict() { s.strict = true }
+
+// StrictForwards is Strict for the messages that other Brokers forward. Such a Broker then keeps its copy, and sends it again.
+func (s *Sends) StrictForwards() { s.strictForwards = true }
 
 // errReplicationTimeout leaves the outcome of the send unknown, as a lost connection does.
 var errReplicationTimeout = protocol.Errorf(protocol.ServiceNotAvailable, "replication timed out, so a failover may lose the message: send it again")
@@ -243,7 +248,7 @@ func (s *Sends) update(change func(x *send)) {
 func (s *Sends) response(x *send) remoting.Response {
 	a := remoting.Response{Call: x.call, Header: x.header}
 	switch {
-	case x.outcome == protocol.FlushSlaveTimeout && s.strict:
+	case x.outcome == protocol.FlushSlaveTimeout && (s.strict || (s.strictForwards && x.awaitsDisk)):
 		a.Err = errReplicationTimeout
 	case x.outcome != protocol.Success:
 		a.Err = &protocol.Error{Code: x.outcome} // not SetStatus: remoting may be rejecting the call on another goroutine

@@ -83,6 +83,9 @@ func parseTable(byName map[string]map[int32]int64) queueTable {
 // committed locally.
 func (o *Offsets) BeginFollowing() { o.slaveMode.Store(true) }
 
+// Following reports whether the table is in slave mode, as it still is at the start of a promoted slave.
+func (o *Offsets) Following() bool { return o.slaveMode.Load() }
+
 // EndFollowing puts the table into master mode, and reports whether it was in slave mode.
 func (o *Offsets) EndFollowing() bool {
 	if !o.slaveMode.Swap(false) {

@@ -195,6 +195,9 @@ func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 		n.Pending.Strict()
 	default:
 		m.Role = staticMaster{staticRole{n}}
+		if n.cfg.ActingMaster && n.cfg.BrokerRole == store.SyncMaster { // other masters would store each attempt while their slave is down
+			n.Pending.StrictForwards()
+		}
 	}
 	if epoch != nil {
 		epoch.mode.bind(m)

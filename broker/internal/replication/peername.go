@@ -31,18 +31,24 @@ func (n *node) isRaftGroup() bool { return n.epoch != nil && n.epoch.mode.elects
 
 // checkPeerName fails if the Broker at addr has another brokerName.
 func (n *node) checkPeerName(ctx context.Context, addr string) error {
+	_, err := n.fetchPeerConfig(ctx, addr)
+	return err
+}
+
+// fetchPeerConfig is checkPeerName, and also returns that Broker's configuration, if it has fetched it.
+func (n *node) fetchPeerConfig(ctx context.Context, addr string) (map[string]string, error) {
 	if n.isRaftGroup() { // the address comes from the election, and checkPollName keeps a misnamed voter out of sync
-		return nil
+		return nil, nil
 	}
 	config, err := n.fetchConfig(ctx, addr)
 	if name := config["brokerName"]; n.isOtherGroup(name) {
-		return fmt.Errorf("another Broker has taken over the address %s: its brokerName is %s, not %s. Keep both stores, "+
+		return nil, fmt.Errorf("another Broker has taken over the address %s: its brokerName is %s, not %s. Keep both stores, "+
 			"and check that each Broker is running and advertises its own address", addr, name, n.cfg.BrokerName)
 	}
 	if rpc.Rejected(err, protocol.NoPermission) { // the ACL of a Java Broker may allow only the requests that Java's replicas send
-		return nil
+		return nil, nil
 	}
-	return err
+	return config, err
 }
 
 // checkPollName rejects the version poll of another group's slave, whose HA connection to its own master has not timed

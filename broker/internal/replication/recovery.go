@@ -57,30 +57,33 @@ func (m *Manager) CheckRecovered() error {
 	return nil
 }
 
-// dependsOnSlaves reports whether this master acknowledges messages before their fsync, and none without a slave.
+// dependsOnSlaves reports whether this master acknowledges no message without a slave.
 func (r staticMaster) dependsOnSlaves() bool {
 	settings := r.Settings()
 	replicas := settings.InSyncReplicas
 	if r.cfg.ActingMaster && settings.EnableAutoInSyncReplicas {
 		replicas = min(replicas, settings.MinInSyncReplicas)
 	}
-	return r.cfg.BrokerRole == store.SyncMaster && replicas > 1 && !r.cfg.flushesFirst()
+	return r.cfg.BrokerRole == store.SyncMaster && replicas > 1
 }
 
-// recoverFromSlave copies from a slave the messages that this master lost in a crash. If it gives up, the master starts
-// without them.
+// recoverFromSlave copies from a slave the messages that this master lost in a crash, or lacked at its promotion. If it gives up,
+// the master starts without them.
 func (r staticMaster) recoverFromSlave(ctx context.Context) error {
-	if !r.store.Crashed() {
+	if !r.store.Crashed() && !r.Offsets.Following() {
 		return nil
 	}
-	saved := r.loadSlaveAddrs().addrs
-	if r.cfg.flushesFirst() { // slaves get only fsynced data, so one that is down is not worth waiting for
+	file := r.loadSlaveAddrs()
+	saved := file.addrs
+	flushedFirst := r.cfg.flushesFirst() && !file.asyncFlush // the configuration may have changed since the crash
+	if flushedFirst {                                        // slaves got only fsynced data, so one that is down is not worth waiting for
 		clear(saved)
 	}
 	if marks := r.store.Marks(); marks.Appended == marks.Min && len(saved) == 0 { // the disk may be missing
 		return nil
 	}
-	slaves, err := r.copyWithRetries(ctx, saved)
+	lostPower := r.store.Crashed() && !r.store.Killed()
+	slaves, err := r.copyWithRetries(ctx, saved, lostPower && !flushedFirst && r.dependsOnSlaves())
 	var stopped error
 	switch {
 	case ctx.Err() != nil: // the store keeps reporting the crash only if the startup ends here
@@ -101,8 +104,8 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 // copyWithRetries copies what any slave has beyond this master's commit log, and returns the number of slaves. It retries
 // for recoveryRetryPeriod while the NameServers or a slave are unreachable or busy: once the master has stored a new
 // message, the commit logs have diverged. It adds to slaves those that any attempt has found, because a slave that restarts is
-// unregistered meanwhile. After a power loss, a master that dependsOnSlaves never gives up on one that it knows.
-func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]string) (int, error) {
+// unregistered meanwhile. If a slave may have the onlyCopy of acknowledged messages, it never gives up on one that it knows.
+func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]string, onlyCopy bool) (int, error) {
 	defer r.awaitsSlave.Store(false)
 	registered := "" // the registered master: this Broker's old entry, or its replacement
 	for began, attempt := r.Clock.Now(), 1; ; attempt++ {
@@ -116,6 +119,7 @@ func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]stri
 		retry := isTransient(err)
 		registered = cmp.Or(members[r.cfg.BrokerID], registered)
 		delete(members, r.cfg.BrokerID)
+		maps.DeleteFunc(members, func(_ int64, addr string) bool { return addr == r.Addr() }) // its entry from before a promotion
 		maps.Copy(slaves, members)
 		for _, id := range slices.Sorted(maps.Keys(slaves)) {
 			before := r.maxOffset()
@@ -128,7 +132,7 @@ func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]stri
 			}
 			if copied := r.maxOffset() - before; copied > 0 {
 				r.Log.Warn().Str("slave", slaves[id]).Int64("from", before).Int64("bytes", copied).
-					Msg("this master lost messages in a power failure and has recovered them from a slave")
+					Msg("this master lost messages in a power failure or a promotion and has recovered them from a slave")
 			}
 			if failed != nil {
 				retry = retry || errors.Is(failed, ha.ErrAway) || isTransient(failed)
@@ -136,7 +140,7 @@ func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]stri
 				err = errors.Join(err, fmt.Errorf("slave %s: %s", slaves[id], cause))
 			}
 		}
-		unlimited := len(slaves) > 0 && r.dependsOnSlaves() && !r.store.Killed()
+		unlimited := len(slaves) > 0 && onlyCopy
 		if !retry || ctx.Err() != nil || (!unlimited && r.Clock.Since(began) >= recoveryRetryPeriod) {
 			return len(slaves), err
 		}

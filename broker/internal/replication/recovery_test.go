@@ -70,7 +70,7 @@ func TestCrashRecoveryRetriesOnlyTransientFailuresAndThenGivesUp(t *testing.T) {
 					}
 					return nil
 				})()
-				_, err = staticMaster{staticRole{m.node}}.copyWithRetries(t.Context(), map[int64]string{})
+				_, err = staticMaster{staticRole{m.node}}.copyWithRetries(t.Context(), map[int64]string{}, false)
 				require.ErrorContains(t, err, cmp.Or(c.namesrv, c.slave).Error())
 				require.NotContains(t, err.Error(), "master")
 				require.Equal(t, c.attempts, group.attempts)

@@ -32,6 +32,7 @@ type slave struct {
 	checkedAddr atomic.Pointer[string]   // the static master's address for requests when haConn was opened
 	// tombstonesUnchecked says that haConn was opened before that address was known, and so without restoreUndeletedTopics.
 	tombstonesUnchecked atomic.Bool
+	strictMaster        bool // the master has strictConfirmOffset; used only by the HA client
 	reportedAhead       bool // see promotion.go; used only by connectStatic
 
 	mode           modeState
@@ -72,8 +73,8 @@ func (s *slave) open() {
 		s.markVerified()
 		s.syncNow.Notify()
 	}
-	if s.cfg.StrictConfirm && s.epoch == nil {
-		d.Settle = func(ctx context.Context) error { return s.store.AwaitFlush(ctx, s.maxOffset()) }
+	if s.epoch == nil {
+		d.Settle = s.flushStatic
 	} else if s.cfg.ActingMaster {
 		d.Settle = s.flushCancellations
 	}
@@ -230,9 +231,11 @@ func (m *Manager) OffsetMovedCode() int32 {
 func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	s.resetProgress()
 	if addr := s.masterAddr(); addr != "" {
-		if err := s.checkPeerName(ctx, addr); err != nil {
+		config, err := s.fetchPeerConfig(ctx, addr)
+		if err != nil {
 			return 0, err
 		}
+		s.strictMaster = config["strictConfirmOffset"] == "true"
 		s.checkedAddr.Store(&addr)
 		body, err := s.fetch(ctx, addr, request(protocol.GetAllTopicConfig))
 		if err == nil {

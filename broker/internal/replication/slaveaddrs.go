@@ -35,7 +35,8 @@ type slaveAddrsFile struct {
 	MasterRunning bool  `json:"masterRunning,omitempty"` // promotion.go
 	MasterEnd     int64 `json:"masterMaxOffset,omitempty"`
 
-	Reporting []int64 `json:"reportingSlaves,omitempty"` // deletions.go
+	Reporting  []int64 `json:"reportingSlaves,omitempty"` // deletions.go
+	AsyncFlush bool    `json:"asyncFlush,omitempty"`      // recovery.go
 }
 
 // slaveAddrs is the saved addresses by broker id. It is not safe for concurrent use.
@@ -43,6 +44,7 @@ type slaveAddrs struct {
 	*table.Kept
 	rocketdMaster bool
 	reporting     []int64
+	asyncFlush    bool // the slaves get data before its fsync
 	masterState   masterState
 	master        string
 	addrs         map[int64]string
@@ -77,13 +79,13 @@ func (s *slaveAddrs) read(text []byte) error {
 	s.masterState = masterState{content.MasterRunning, content.MasterEnd}
 	if content.Master == s.master { // a copy of the store on another host must not contact the original's slaves
 		maps.Copy(s.addrs, content.Slaves)
-		s.reporting = content.Reporting
+		s.reporting, s.asyncFlush = content.Reporting, content.AsyncFlush
 	}
 	return nil
 }
 
 func (s *slaveAddrs) print(w *bufio.Writer) error {
-	text, err := fastjson.Marshal(slaveAddrsFile{s.master, s.addrs, s.rocketdMaster, s.masterState.running, s.masterState.end, s.reporting})
+	text, err := fastjson.Marshal(slaveAddrsFile{s.master, s.addrs, s.rocketdMaster, s.masterState.running, s.masterState.end, s.reporting, s.asyncFlush})
 	if err == nil {
 		_, err = w.Write(text)
 	}
@@ -121,6 +123,10 @@ func (s *slaveAddrs) update(listed map[int64]string, connected int, now time.Tim
 // master queries the NameServers.
 func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) error {
 	defer r.saveReportingSlaves(saved)
+	if async := !r.cfg.flushesFirst(); saved.asyncFlush != async {
+		saved.asyncFlush = async
+		saved.Changed()
+	}
 	var known []string // the HA connections at the last lookup
 	var due time.Time
 	for logged := false; ctx.Err() == nil; run.Sleep(ctx, r.Clock, slaveCheckInterval) {

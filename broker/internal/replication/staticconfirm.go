@@ -60,6 +60,17 @@ func (t *slaveLagTracker) check(acked, end int64, timeout time.Duration) {
 // flushesFirst reports whether consumers and slaves get only what this Broker has fsynced.
 func (c *Config) flushesFirst() bool { return c.SyncFlush || c.StrictConfirm }
 
+// flushStatic fsyncs what a static slave must not acknowledge sooner.
+func (s *slave) flushStatic(ctx context.Context) error {
+	if s.cfg.StrictConfirm || s.strictMaster {
+		return s.store.AwaitFlush(ctx, s.maxOffset())
+	}
+	if s.cfg.ActingMaster {
+		return s.flushCancellations(ctx)
+	}
+	return nil
+}
+
 // beginConfirming ends the recovery. The commit log so far is visible, because the previous run may have delivered it.
 func (r staticMaster) beginConfirming() {
 	if !r.cfg.flushesFirst() && r.cfg.BrokerRole != store.SyncMaster {
@@ -71,8 +82,11 @@ func (r staticMaster) beginConfirming() {
 	c.enabled.Store(true)
 }
 
-func (r staticMaster) CheckReadable() error {
-	if r.confirm.unverified.Load() {
+func (r staticMaster) CheckReadable() error { return r.CheckConfirmOffset() }
+
+// CheckConfirmOffset returns an error while a restarted master does not know which of its messages are confirmed.
+func (n *node) CheckConfirmOffset() error {
+	if n.confirm.unverified.Load() {
 		return failure.Replicas.Errorf(protocol.SystemBusy,
 			"strictConfirmOffset: this master has restarted, and serves consumers when its slaves have caught up; inSyncReplicas=1 ends the wait")
 	}
