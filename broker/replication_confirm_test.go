@@ -95,6 +95,27 @@ func TestNoReaderGetsAMessageBeforeItsFsync(t *testing.T) {
 	}
 }
 
+func TestNoLitePopGetsAMessageBeforeItsFsync(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, peer := newLoneMaster(t, strictConfirm), &fakePeer{id: 1}
+		api := liteAPI{t, func(req *protocol.Command) *protocol.Command {
+			resp, _ := p.master.Handle(t.Context(), peer, req)
+			return resp
+		}}
+		api.setParent("")
+		api.createGroup("Lite", "")
+		consumer := api.consumer("Lite", "c")
+		consumer.change(protocol.LitePartialAdd, "a")
+		synctest.Wait()
+		resume := stallLogFsync(t, p.masterDisk)
+		api.send("a", "new")
+		poll := consumer.poll("bornTime=" + decimal(time.Now().UnixMilli()))
+		require.Empty(t, poll)
+		resume()
+		require.Equal(t, []string{"new"}, bodiesOf(t, (<-poll).Body))
+	})
+}
+
 func TestAPullAtAnUnconfirmedOffsetIsNotMoved(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newLoneMaster(t, strictConfirm)

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"rocketd/broker/pop"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/storage/archive"
@@ -145,6 +146,9 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 		Metadata: func() (map[string][]byte, error) {
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
+				OldestInflight: func(group, topic string, queueID int32) int64 {
+					return b.pops.Outstanding(pop.Queue{Topic: topic, Group: group, QueueID: queueID}).Oldest
+				},
 			}.Encode()
 		},
 		CheckCurrent: func() error {

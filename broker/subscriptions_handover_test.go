@@ -125,6 +125,23 @@ func TestACrashJustAfterARestartSkipsNoMessageOfANewSubscription(t *testing.T) {
 	}
 }
 
+func TestAGroupWithOnlyAStartOffsetIsHeldAfterACrash(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newLiteModel(t, 1, 1)
+		m.must(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","attributes":{"+subscription.hold":"true"}}`)
+		for _, tag := range []string{"B", "A"} {
+			require.NoError(t, m.g.sendWith(m.master, tag, props("TAGS="+tag)))
+		}
+		m.must(protocol.HeartBeat, "", `{"clientID":"b","consumerDataSet":[{"groupName":"G","messageModel":"CLUSTERING","consumeType":"CONSUME_PASSIVELY",`+
+			`"consumeFromWhere":"CONSUME_FROM_LAST_OFFSET","subscriptionDataSet":[{"topic":"T","subString":"B"}]}]}`)
+		time.Sleep(15 * time.Second) // the Broker saves its offsets
+		m.kill()
+		require.Zero(t, pullTagA(m.g, m.master))
+		time.Sleep(holdGrace)
+		require.Equal(t, 1, pullTagA(m.g, m.master))
+	})
+}
+
 func TestARestartedMasterWaitsForUnknownSubscriptions(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		m := newLiteModel(t, 1, 1)

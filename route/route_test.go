@@ -35,6 +35,22 @@ func TestStartOffsets(t *testing.T) {
 	})
 }
 
+func TestNoMessageBeyondTheConfirmOffsetIsCopied(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hz, sh := w.region("hz", 1, "brokerRole=SYNC_MASTER", "strictConfirmOffset=true"), w.region("sh", 1)
+		w.route(hz, sh)
+		confirmed := hz.send(0, 1)
+		waitSync()
+		w.must(hz.addr, protocol.UpdateBrokerConfig, "", "inSyncReplicas=2")
+		hz.put(orders, 0, "new", message.SetProperty("", message.PropWait, "false"))
+		waitSync()
+		require.Equal(w, confirmed, sh.bodies(0))
+		w.must(hz.addr, protocol.UpdateBrokerConfig, "", "inSyncReplicas=1")
+		waitSync()
+		require.Equal(w, append(confirmed, "new"), sh.bodies(0))
+	})
+}
+
 func TestNewTopicsAndQueuesAreCopiedFromTheStart(t *testing.T) {
 	inWorld(t, func(w *world) {
 		hz, sh := w.region("hz", 1), w.region("sh", 2)

@@ -34,6 +34,24 @@ func (o *Offsets) Beginning(group, topic string, queueID int32) (int64, bool) {
 	return o.lookup(group, topic, queueID, func(s *offsetShard) compactTable { return compactTable{plain: s.start} })
 }
 
+// ResumeOffsets returns where each group continues in a topic's queues: at its committed offset, or else at its start offset.
+// The topic must not be a light queue.
+func (o *Offsets) ResumeOffsets(topic string) map[string]map[int32]int64 {
+	all := map[string]map[int32]int64{}
+	for _, group := range o.keys.Groups(topic) {
+		key, queues := offsetKey{topic: topic, group: group}, map[int32]int64{}
+		s := o.shard(key)
+		s.mu.RLock()
+		maps.Copy(queues, s.start[key])
+		maps.Copy(queues, s.stored.queues(key))
+		s.mu.RUnlock()
+		if len(queues) > 0 && !isUnknownGroupsMark(group) {
+			all[group] = queues
+		}
+	}
+	return all
+}
+
 // withStartOffsets yields table plus the start offsets of the queues that it lacks. The caller holds the shard's lock.
 func (s *offsetShard) withStartOffsets(table *compactTable) offsetSeq {
 	return func(yield func(offsetKey, map[int32]int64) bool) {

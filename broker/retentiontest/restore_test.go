@@ -7,11 +7,13 @@ package retentiontest
 import (
 	"context"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker"
 	"rocketd/broker/meta"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/storage/archive"
@@ -81,6 +83,62 @@ func TestRestoreHasTopicsMessagesAndOffsets(t *testing.T) {
 			})
 		})
 	}
+}
+
+// loseDiskAndRestore first gives the Broker the time to archive its metadata.
+func (n *node) loseDiskAndRestore() {
+	n.pass(time.Minute)
+	n.stop()
+	n.disk = vfs.NewMem()
+	_, err := n.restore(false)
+	require.NoError(n.t, err)
+	n.restart()
+}
+
+func TestRestoreRedeliversUnacknowledgedPops(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		popped := n.pop("maxMsgNums=3 invisibleTime=600000")
+		require.Equal(t, n.bodies[:3], n.bodiesIn(popped))
+		n.ack(popped, 0, 0)
+		n.ack(popped, 0, 2)
+		n.loseDiskAndRestore()
+		require.Equal(t, n.bodies[1:2], n.bodiesIn(n.pop("maxMsgNums=1")))
+	})
+}
+
+func TestRestoreKeepsTheStartOffsetOfAGroupWithoutACommit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.must(protocol.HeartBeat, "", `{"clientID":"c","consumerDataSet":[{"groupName":"G","messageModel":"CLUSTERING","consumeType":"CONSUME_PASSIVELY",`+
+			`"consumeFromWhere":"CONSUME_FROM_LAST_OFFSET","subscriptionDataSet":[{"topic":"T","subString":"*"}]}]}`)
+		n.produce(5)
+		n.roll()
+		n.loseDiskAndRestore()
+		require.EqualValues(t, 30, n.committed())
+	})
+}
+
+func TestArchiveHasNoMessageBeyondTheConfirmOffset(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := startNode(t, "+reserve.time=10", inBucket, func(c *broker.Config) {
+			c.BrokerRole, c.StrictConfirmOffset, c.ArchiveUploadIntervalSeconds = store.SyncMaster, true, 1
+		})
+		exported := func() []string {
+			n.pass(time.Minute)
+			bodies, _ := n.export(archive.Selection{Topic: "T", ToMs: math.MaxInt64})
+			return bodies
+		}
+		n.produce(1)
+		require.Equal(t, n.bodies, exported())
+		n.must(protocol.UpdateBrokerConfig, "", "inSyncReplicas=2")
+		for range 3 { // they fill one commit log file, and begin another
+			n.send("T", 0, "WAIT=false", strings.Repeat("x", fileBytes/3))
+			require.Equal(t, n.bodies, exported())
+		}
+		n.must(protocol.UpdateBrokerConfig, "", "inSyncReplicas=1")
+		require.Len(t, exported(), 4)
+	})
 }
 
 func TestRestoreFromAnArchiveOf020GuessesTheTopics(t *testing.T) {

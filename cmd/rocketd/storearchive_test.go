@@ -189,3 +189,23 @@ func TestRestoreCommands(t *testing.T) {
 	require.Contains(t, in.fails("store", "restore", backup), "is not empty")
 	require.Contains(t, in.succeeds("archive", "takeover"), "will take over")
 }
+
+func TestArchiveExportAndRestorePrintProgressOnStderr(t *testing.T) {
+	in := newInstallation(t)
+	in.archiveMessages()
+	requireProgress := func(pattern string, args ...string) {
+		var stderr strings.Builder
+		cmd := in.command(args...)
+		cmd.Stderr = &stderr
+		stdout, err := cmd.Output()
+		require.NoError(t, err, stderr.String())
+		require.Regexp(t, pattern, stderr.String())
+		require.NotRegexp(t, pattern, string(stdout))
+	}
+	requireProgress(`searched \d+ of [1-9]\d* objects, exported \d+ messages\n`, "archive", "export", "T")
+
+	require.NoError(t, os.Rename(in.path("store"), in.path("lost")))
+	require.NoError(t, os.Mkdir(in.path("store"), 0o755))
+	require.NoError(t, os.Rename(in.path("lost/archive"), in.path("store/archive")))
+	requireProgress(`read the index of 1 of [1-9]\d* objects\n`, "archive", "restore")
+}

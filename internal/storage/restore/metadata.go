@@ -55,6 +55,9 @@ type Source struct {
 	Mappings func(map[string]*protocol.TopicConfig) map[string]fastjson.Raw
 	// IsSystem reports whether a topic's queues start again at 0 in a restored store.
 	IsSystem func(topic string) bool
+	// OldestInflight returns the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop commits its
+	// offset at once, and the archive lacks the checkpoint that would redeliver its messages.
+	OldestInflight func(group, topic string, queueID int32) int64
 }
 
 // Encode returns the metadata by kind. Equal metadata has equal bytes.
@@ -66,9 +69,9 @@ func (s Source) Encode() (map[string][]byte, error) {
 		if s.IsSystem(topic) {
 			continue
 		}
-		for _, group := range s.Offsets.GroupsOf(topic) {
-			for id, offset := range s.Offsets.QueryAll(group, topic) {
-				offsets.set(topic+"@"+group, id, offset)
+		for group, queues := range s.Offsets.ResumeOffsets(topic) {
+			for id, offset := range queues {
+				offsets.set(topic+"@"+group, id, min(offset, s.OldestInflight(group, topic, id)))
 			}
 		}
 		for _, id := range s.Store.Queues(topic) {
