@@ -5,6 +5,7 @@ package broker
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -60,4 +61,31 @@ func TestAnAddedBrokerHoldsMessagesWhileItsScaleOutQueryFails(t *testing.T) {
 	b.sendTags("C A B A")
 	require.Equal(t, "19 0 []", b.subscribe("A", 1).pulled(0), "the other members are unknown")
 	testkit.Eventually(t, func() bool { return b.pulled(0) == "0 2 [A]" }, "only B is held")
+}
+
+func TestScaleOutWaitsForAReplicaGroupThatIsDown(t *testing.T) {
+	withDrainCluster(t, func(t *testing.T, c *drainCluster) {
+		startsAtZero := func(group, topic string) bool {
+			req := protocol.NewRequest(protocol.QueryConsumerOffset, &protocol.QueryConsumerOffsetHeader{ConsumerGroup: group, Topic: topic})
+			resp, err := c.b.Handle(t.Context(), c.peer, req)
+			require.NoError(t, err)
+			return resp.Code == protocol.Success
+		}
+		for _, topic := range []string{"Read", "Deleted"} {
+			c.succeeds("updateTopic -b 10.0.0.1:10911 --strict -t " + topic)
+			c.commit("G", topic, 0)
+		}
+		require.NoError(t, c.a.stop())
+		for topic, waits := range map[string]bool{"Read": true, "Deleted": true, "New": false} {
+			c.succeeds("updateTopic -b 10.0.0.8:10911 --strict -t " + topic)
+			require.Equal(t, waits, startsAtZero("G", topic), topic)
+		}
+
+		c.a = c.start("broker-a", "10.0.0.1", c.disk)
+		c.must(protocol.DeleteTopicInBroker, "topic=Deleted", "")
+		time.Sleep(35 * time.Second)
+		require.True(t, startsAtZero("G", "Read"))
+		require.False(t, startsAtZero("Other", "Read"))
+		require.False(t, startsAtZero("Other", "Deleted"), "the group has returned without the topic")
+	})
 }

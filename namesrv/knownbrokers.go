@@ -31,6 +31,8 @@ type knownBroker struct {
 	sinceMs   int64 // when the Broker entered its current State
 	replicaID int64 // see diagnostics.ReplicaIDField; 0 if unknown
 	expected  bool  // the Broker is Awaited, and the warm-up has not ended
+	draining  bool
+	absence   absence
 }
 
 // knownBrokers lists all Brokers that have ever registered. The registry updates it under its own lock, to keep the
@@ -51,7 +53,8 @@ type knownBrokersFile struct {
 type savedBroker struct {
 	diagnostics.Member
 	ReplicaID int64 `json:"replicaId,omitempty"`
-	Lost      bool  `json:"lost,omitempty"` // the Broker was missing, so the next start does not wait for it
+	Lost      bool  `json:"lost,omitempty"`   // the Broker was missing, so the next start does not wait for it
+	LeftMs    int64 `json:"leftMs,omitempty"` // see absence
 }
 
 func knownBrokersPath(kvConfigPath string) string {
@@ -68,10 +71,12 @@ func (r *knownBrokers) load(file *table.File, nowMs int64) (expected []diagnosti
 		for _, m := range saved.Members {
 			if m.State == diagnostics.Registered {
 				if m.State = diagnostics.Awaited; !m.Lost {
-					expected = append(expected, m.Member)
+					expected, m.LeftMs = append(expected, m.Member), nowMs
 				}
 			}
-			r.members[knownBrokerKey{m.Name, m.Addr}] = &knownBroker{Member: m.Member, sinceMs: nowMs, replicaID: m.ReplicaID, expected: m.State == diagnostics.Awaited && !m.Lost}
+			r.members[knownBrokerKey{m.Name, m.Addr}] = &knownBroker{
+				Member: m.Member, sinceMs: nowMs, replicaID: m.ReplicaID, expected: m.State == diagnostics.Awaited && !m.Lost, absence: absence{sinceMs: m.LeftMs},
+			}
 		}
 		r.absent = len(r.members)
 		return nil
@@ -137,8 +142,12 @@ func (e *knownBroker) nonEmptyBefore(nowMs int64) int64 {
 func (r *knownBrokers) setNonEmpty(name, addr string, atMs int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch e := r.members[knownBrokerKey{name, addr}]; {
-	case e == nil:
+	e := r.members[knownBrokerKey{name, addr}]
+	if e == nil {
+		return
+	}
+	e.draining = atMs < 0
+	switch {
 	case atMs < 0 && max(e.NonEmptyMs, e.FormerNonEmptyMs) > 0:
 		e.NonEmptyMs, e.FormerNonEmptyMs = 0, 0
 		r.markChanged()
@@ -233,7 +242,7 @@ func (r *knownBrokers) save(file *table.File) error {
 	r.unsaved = false
 	saved := knownBrokersFile{Members: []savedBroker{}}
 	for _, e := range r.members {
-		m := savedBroker{Member: e.Member, ReplicaID: e.replicaID}
+		m := savedBroker{Member: e.Member, ReplicaID: e.replicaID, LeftMs: e.absence.sinceMs}
 		if m.State != diagnostics.Stopped {
 			m.State, m.Lost = diagnostics.Registered, m.State != diagnostics.Registered && !e.expected
 		}

@@ -107,3 +107,20 @@ func TestTheEvidenceOfALostStoreSurvivesAReconnectButNotADrain(t *testing.T) {
 	require.Zero(t, register(-1))
 	require.Zero(t, register(0))
 }
+
+func TestScaleOutIgnoresDrainedAndLongAbsentGroups(t *testing.T) {
+	f := newServer(t)
+	clock := f.clock // a restart replaces it
+	absent := func() map[string]bool { return f.registry.known.absentWith("New", clock.Now().UnixMilli()) }
+	peer := &fakePeer{id: 7}
+	f.mustRegister(broker{name: "down", addr: "a:1", peer: peer})
+	f.mustRegister(broker{name: "drained", addr: "b:1", peer: peer, fields: map[string]string{diagnostics.NonEmptyField: "-1"}})
+	f.peerClosed(peer)
+	require.Empty(t, absent(), "no group had the topic")
+
+	clock.Advance(maxAbsence / 2)
+	f = f.restart()
+	require.Equal(t, map[string]bool{"down": true}, absent(), "its topics are unknown now")
+	clock.Advance(maxAbsence / 2)
+	require.Empty(t, absent())
+}

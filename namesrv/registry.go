@@ -152,9 +152,14 @@ func (r *registry) removeLocked(at endpoint, brokerName, state string) {
 			delete(r.clusters, cluster)
 		}
 	}
-	for topic := range r.topics {
+	left := absence{sinceMs: r.nowMs(), topics: map[string]bool{}}
+	for topic, byBroker := range r.topics {
+		if _, served := byBroker[brokerName]; served {
+			left.topics[topic] = true
+		}
 		r.dropQueues(topic, brokerName)
 	}
+	r.known.groupLeft(knownBrokerKey{brokerName, at.addr}, left)
 }
 
 // visibleQueues returns queue data as clients see it: without write permission while the Broker is drained or a slave

@@ -43,6 +43,10 @@ func (s *Server) route(ctx context.Context, c *remoting.Call, h *protocol.RouteH
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready: %v", err)
 	}
 	route, ok := s.registry.route(h.Topic, requesterOf(c), cfg.SupportActingMaster)
+	if names, scaleOut := c.Request().Field("rocketdScaleOut"); scaleOut {
+		s.registry.addScaleOutGroups(route, h.Topic, names, requesterOf(c))
+		ok = len(route.BrokerDatas) > 0
+	}
 	if !ok && !rpc.FromTool(c.Request()) {
 		// Record the unknown topic for mqadmin doctor. Skip system, retry and dead-letter topics, which clients
 		// routinely poll for, and invalid names, which any client could otherwise inject into alerts.

@@ -6,10 +6,12 @@
 package position
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -61,7 +63,7 @@ type groupRound struct {
 }
 
 func (r *groupRound) query(ctx context.Context, q *groupQuery) {
-	masters, err := r.otherMasters(ctx, q.Topic)
+	masters, err := r.otherMasters(ctx, q)
 	if err != nil {
 		q.Failed = fmt.Errorf("NameServer: %w", err)
 		return
@@ -89,9 +91,11 @@ func (r *groupRound) query(ctx context.Context, q *groupQuery) {
 	}
 }
 
-// otherMasters returns the master's address, or "", for each other broker name in a topic's route.
-func (r *groupRound) otherMasters(ctx context.Context, topic string) (masters map[string]string, err error) {
-	req := protocol.NewRequest(protocol.GetRouteInfoByTopic, &protocol.RouteHeader{Topic: topic, AcceptStandardJSONOnly: new(true)})
+// otherMasters returns the master's address, or "", for each other broker name in a topic's route. A rocketd NameServer adds
+// the replica groups that are down, and the pending ones that have returned without the topic.
+func (r *groupRound) otherMasters(ctx context.Context, q *groupQuery) (masters map[string]string, err error) {
+	req := protocol.NewRequest(protocol.GetRouteInfoByTopic, &protocol.RouteHeader{Topic: q.Topic, AcceptStandardJSONOnly: new(true)})
+	req.SetField("rocketdScaleOut", strings.Join(q.Pending, ",")+",")
 	rpc.AsTool(req) // a new topic has no route, which doctor must not blame on clients
 	masters, responded := map[string]string{}, false
 	for _, addr := range r.nameServers {
@@ -100,10 +104,10 @@ func (r *groupRound) otherMasters(ctx context.Context, topic string) (masters ma
 		responded = responded || err == nil || rpc.Rejected(err, protocol.TopicNotExist)
 		for _, other := range route.BrokerDatas {
 			if other.BrokerName != r.deps.BrokerName {
-				masters[other.BrokerName] = other.BrokerAddrs[0]
+				masters[other.BrokerName] = cmp.Or(masters[other.BrokerName], other.BrokerAddrs[0])
 			}
 		}
-		if len(masters) > 0 { // otherwise this NameServer may have just started
+		if len(masters) > 0 && !slices.Contains(slices.Collect(maps.Values(masters)), "") { // otherwise another NameServer may know more
 			break
 		}
 	}
