@@ -24,7 +24,7 @@ import (
 	"rocketd/remoting"
 )
 
-func (b *Broker) brokerRuntimeInfo(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
+func (b *Broker) brokerRuntimeInfo(ctx context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
 	table := b.runtimeIdentity()
 	b.monitor.RuntimeInfo(table)
 	maps.Copy(table, b.runtimeLanes())
@@ -32,7 +32,7 @@ func (b *Broker) brokerRuntimeInfo(_ context.Context, c *remoting.Call, _ *proto
 	if err := b.addDiagnostics(c, table); err != nil {
 		return nil, err
 	}
-	if err := b.addDrainReport(c, table); err != nil {
+	if err := b.addDrainReport(ctx, c, table); err != nil {
 		return nil, err
 	}
 	return nil, c.SetJSONBody(protocol.KVTable{Table: table})

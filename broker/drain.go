@@ -78,7 +78,7 @@ func (b *Broker) checkMaster() error {
 }
 
 // addDrainReport adds the drain state to the runtime info, and the report if the request asks for it.
-func (b *Broker) addDrainReport(c *remoting.Call, runtimeInfo map[string]string) error {
+func (b *Broker) addDrainReport(ctx context.Context, c *remoting.Call, runtimeInfo map[string]string) error {
 	if state := b.drain.State(); state != diagnostics.NotDraining {
 		runtimeInfo[diagnostics.DrainAttribute] = state
 	}
@@ -89,11 +89,13 @@ func (b *Broker) addDrainReport(c *remoting.Call, runtimeInfo map[string]string)
 	if err := b.checkMaster(); err != nil {
 		return err
 	}
-	report := b.drain.Report
+	var report *diagnostics.DrainReport
 	if part == diagnostics.DrainReaders {
-		report = b.drain.Readers
+		report = b.drain.Readers()
+	} else {
+		report = b.drain.Report(ctx)
 	}
-	text, err := fastjson.Marshal(report())
+	text, err := fastjson.Marshal(report)
 	runtimeInfo[diagnostics.DrainField] = string(text)
 	return err
 }

@@ -282,6 +282,7 @@ func TestDrainWaitsForLiteTopicsAndBroadcasters(t *testing.T) {
 		c.must(protocol.HeartBeat, "", strings.Replace(heartbeatBody("a", "G", 0, false, "T"), protocol.Clustering, protocol.Broadcasting, 1))
 		c.remains("", "unconsumed P  1", "unconsumed T G 1")
 
+		c.reportQueue(`"commitOffset":1`)
 		consumer := c.consumer("S", "c")
 		consumer.change(protocol.LitePartialAdd, "one")
 		received := consumer.pop("")
@@ -289,6 +290,38 @@ func TestDrainWaitsForLiteTopicsAndBroadcasters(t *testing.T) {
 		require.Equal(t, protocol.PullNotFound, c.call(remotingtest.Request(protocol.PullMessage, pullFields("T", 1, ""), "")).Code)
 		c.fails(drainQuickly, "topic=P group=S")
 		consumer.ack(received...)
+		c.succeeds(drainQuickly)
+	})
+}
+
+// reportQueue sets the members of the ProcessQueueInfo with which the client responds to GET_CONSUMER_RUNNING_INFO.
+func (c *drainCluster) reportQueue(members string) {
+	body := `{"mqTable":{{"brokerName":"broker-a","queueId":0,"topic":"T"}:{` + members + `}},"subscriptionSet":[{"topic":"T"}]}`
+	c.peer.respond = func(*protocol.Command) (*protocol.Command, error) { return &protocol.Command{Body: []byte(body)}, nil }
+}
+
+func TestDrainWaitsForBroadcastingListeners(t *testing.T) {
+	withDrainCluster(t, func(t *testing.T, c *drainCluster) {
+		heartbeat := strings.Replace(heartbeatBody("a", "G", 0, false, "T"), protocol.Clustering, protocol.Broadcasting, 1)
+		c.must(protocol.HeartBeat, "", heartbeat)
+		for range 3 {
+			c.sendWith("")
+		}
+		c.must(protocol.PullMessage, pullFields("T", 0, ""), "")
+		c.call(remotingtest.Request(protocol.PullMessage, pullFields("T", 3, ""), ""))
+		c.peer.silent = true
+		c.remains("", "unconsumed T G 3")
+		c.peer.silent = false
+		c.reportQueue(`"commitOffset":2`)
+		c.remains("", "unconsumed T G 1")
+		c.reportQueue(`"commitOffset":3,"cachedMsgCount":1,"transactionMsgCount":1`) // after a rewind
+		c.remains("", "unconsumed T G 2")
+		c.must(protocol.UnregisterClient, "clientID=a consumerGroup=G", "")
+		c.remains("", "unconsumed T G 2")
+		c.succeeds(drainQuickly + "--ignoreGroup G")
+
+		c.must(protocol.HeartBeat, "", heartbeat)
+		c.reportQueue(`"commitOffset":"3"`) // some clients quote numbers
 		c.succeeds(drainQuickly)
 	})
 }

@@ -32,6 +32,7 @@ type Service struct {
 	sources  Sources
 	logStart int64 // the end of the commit log when the store was opened
 	quiet    atomic.Pointer[quietPeriod]
+	backlogs lastBacklogs
 }
 
 // quietPeriod is the current period without sends.
@@ -82,6 +83,7 @@ func (s *Service) Set(state string) (changed bool, err error) {
 		delete(attributes, diagnostics.DrainAttribute)
 	}
 	topic.Attributes = attributes
+	s.backlogs.forget()
 	s.restartQuietPeriod("")
 	return true, s.Topics.Put(topic)
 }

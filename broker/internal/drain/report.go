@@ -7,6 +7,7 @@ package drain
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"rocketd/broker/pop"
 	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
 )
@@ -66,12 +68,13 @@ type count struct {
 	groupsOf map[string][]string             // by topic: the groups that have offsets in it or subscribe to it
 	entries  map[diagnostics.Remaining]int64 // the keys have no Count
 	stored   map[string]int64                // see DrainReport.Stored
+	pulled   map[string][]pulledQueue        // by broadcasting group
 	unlisted bool                            // the archive may have messages before the min offsets
 }
 
-// Report counts the remaining messages.
-func (s *Service) Report() *diagnostics.DrainReport {
-	c := count{Service: s, Sources: s.sources, entries: map[diagnostics.Remaining]int64{}, stored: map[string]int64{}}
+// Report counts the remaining messages. On a sealed Broker it waits up to queryTimeout for broadcasting consumers.
+func (s *Service) Report(ctx context.Context) *diagnostics.DrainReport {
+	c := count{Service: s, Sources: s.sources, entries: map[diagnostics.Remaining]int64{}, stored: map[string]int64{}, pulled: map[string][]pulledQueue{}}
 	r := &diagnostics.DrainReport{BrokerName: s.BrokerName, State: s.State(), LogEnd: c.Store.Marks().Appended}
 	for addr, ms := range c.FailingMs() {
 		if ms > 0 {
@@ -93,6 +96,9 @@ func (s *Service) Report() *diagnostics.DrainReport {
 		}
 	}
 	c.lightQueues()
+	if r.State == diagnostics.Sealed {
+		c.broadcasters(ctx)
+	}
 	r.Readers, r.Stored = c.readers(), c.stored
 	for entry, n := range c.entries {
 		entry.Count = n
@@ -293,14 +299,19 @@ func (c *count) unconsumed(shown, topic string, id int32, first, end int64) {
 			continue // lightQueues adds the lag of lite groups
 		}
 		original := c.OriginalTopic(shown, group)
-		c.add(kind, original, group, end-max(c.offset(group, topic, id), first))
+		offset, broadcasting := c.offset(group, topic, id)
+		c.add(kind, original, group, end-max(offset, first))
+		if broadcasting && first < end && offset >= end {
+			queue := protocol.MessageQueue{BrokerName: c.BrokerName, Topic: topic, QueueID: id}
+			c.pulled[group] = append(c.pulled[group], pulledQueue{queue, original, first, end})
+		}
 		c.add(diagnostics.KindPop, original, group, c.Inflight(pop.Queue{Topic: topic, Group: group, QueueID: id}))
 	}
 }
 
 // offset returns the offset of a group's slowest consumer, or 0 if it has none. A group without connected consumers may
 // have used either message model.
-func (c *count) offset(group, topic string, id int32) int64 {
+func (c *count) offset(group, topic string, id int32) (lowest int64, broadcasting bool) {
 	var offsets []int64
 	add := func(offset int64, ok bool) bool {
 		if ok {
@@ -318,9 +329,9 @@ func (c *count) offset(group, topic string, id int32) int64 {
 		add(c.Offsets.Query(group+c.BroadcastSuffix, topic, id))
 	}
 	if len(offsets) == 0 {
-		return 0
+		return 0, broadcasting
 	}
-	return slices.Min(offsets)
+	return slices.Min(offsets), broadcasting
 }
 
 // lightQueues counts lite topics under their parent topic, and the other light queues under their common prefix.
