@@ -3,7 +3,7 @@
 // resetoffset.go: INVOKE_BROKER_TO_RESET_OFFSET(222). Java: AdminBrokerProcessor.resetOffset,
 // Broker2Client.resetOffset.
 // With useServerSideResetOffset (the default), the Broker sets the offset and returns it to the next pull of each queue
-// with PULL_OFFSET_MOVED(21); every broadcast consumer gets that response once. Otherwise, as in 4.x, the Broker sends
+// with PULL_OFFSET_MOVED(21); each broadcast consumer is moved individually. Otherwise, as in 4.x, the Broker sends
 // the offsets to the group's members (220), which commit them.
 // Outcomes: Success with the new offsets; TopicNotExist, SubscriptionGroupNotExist; SystemError for an offset outside
 // the queue and, in 4.x mode, for a group without offsets or with clients that are too old; ConsumerNotOnline.

@@ -142,6 +142,28 @@ func (o *Offsets) TakeReset(group, topic string, queueID int32, offset int64) (t
 	return committed, limited && offset > max(limit, committed)
 }
 
+// PendingReset returns the offset of a pending reset without clearing it.
+func (o *Offsets) PendingReset(reader, topic string, queueID int32) (to int64, pending bool) {
+	to, pending = o.lookup(reader, topic, queueID, resetsOf)
+	return to, pending && !o.slaveMode.Load()
+}
+
+// FinishReset clears a pending reset, unless a reset to another offset has replaced it.
+func (o *Offsets) FinishReset(reader, topic string, queueID int32, to int64) {
+	key := offsetKey{topic: topic, group: reader}
+	s := o.shard(key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if current, ok := s.resets[key][queueID]; ok && current == to {
+		take(s.resets, key, queueID)
+		o.unindexIfEmpty(s, key)
+		o.changed()
+	}
+}
+
+// ResetGroupsOf returns the groups and broadcast consumers that have a pending reset in a topic.
+func (o *Offsets) ResetGroupsOf(topic string) []string { return o.groupsIn(resetsOf, topic) }
+
 // TakeRewind clears a pending rewind, but not an admin's reset, and returns the first offset that may have been reused.
 func (o *Offsets) TakeRewind(reader, topic string, queueID int32) (firstNew int64, pending bool) {
 	key := offsetKey{topic: topic, group: reader}

@@ -100,13 +100,11 @@ func (l *loss) hasFormerMember(group queueReader, connected []string) bool {
 // rewindAfterLoss returns the offset that a broadcast consumer must go back to after the Broker lost messages. It does
 // so for every pull until the consumer has moved, because a response can be lost.
 func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
-	if !t.loss.active() || t.loss.ignores(r) {
-		return 0, protocol.Success
-	}
-	if !t.loss.isCurrent(r) {
+	if t.loss.active() && !t.loss.ignores(r) && !t.loss.isCurrent(r) {
 		logEnd, _, lost := t.loss.firstUnseen(r)
 		if !lost && t.loss.emptyStore.Load() && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
-			return 0, protocol.PullOffsetMoved
+			t.keepPending(r, 0)
+			return 0, t.moveMember(r, peerID, h.QueueOffset, 0)
 		}
 		if lost {
 			if firstNew := t.store.OffsetFrom(r.topic, r.queueID, logEnd); h.QueueOffset > firstNew {
@@ -118,10 +116,7 @@ func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.Pull
 		}
 		t.loss.accept(r)
 	}
-	if from, again := t.loss.continueReplay(r, peerID, h.QueueOffset, t.deps.Clock.Now()); again {
-		return from, protocol.PullRetryImmediately
-	}
-	return 0, protocol.Success
+	return t.resumeReplay(r, peerID, h)
 }
 
 // hasOffsetOfAnotherStore reports whether a broadcast push consumer's offset predates this store, which started empty.

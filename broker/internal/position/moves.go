@@ -22,7 +22,7 @@ type move struct {
 	expires time.Time
 }
 
-// recentMoves holds the latest move of each group and queue.
+// recentMoves holds the latest move of each group, or broadcast consumer, in each queue.
 type recentMoves struct {
 	mu      sync.Mutex
 	entries map[queueReader]move
@@ -36,6 +36,12 @@ func (u *recentMoves) add(r queueReader, m move) {
 	if delete(u.entries, r); len(u.entries) < maxMoves {
 		u.entries[r.clone()] = m
 	}
+}
+
+func (u *recentMoves) remove(r queueReader) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	delete(u.entries, r)
 }
 
 // last returns a group's latest move, and whether it was sent over the given connection.

@@ -137,19 +137,18 @@ func (t *Tracker) Groups(topic string) []string {
 
 // Reset moves a group to new offsets, given by queue id. Each member of a broadcast group is moved individually.
 func (t *Tracker) Reset(group, topic string, offsets map[int32]int64) {
-	broadcast, readers := t.IsBroadcasting(group), t.connectedReaders(group)
-	for queueID, offset := range offsets {
-		if !broadcast {
+	broadcast := t.IsBroadcasting(group)
+	if _, connected := t.deps.Consumers.Group(group); broadcast || !connected {
+		t.resetMembers(group, topic, offsets)
+	}
+	if !broadcast {
+		for queueID, offset := range offsets {
 			t.deps.Offsets.AssignReset(group, topic, queueID, offset)
-			continue
-		}
-		for _, reader := range readers {
-			t.deps.Offsets.Redirect(reader, topic, queueID, offset)
 		}
 	}
 }
 
-// TakeReset returns, and clears, the offset that a pull must move to: after a reset by an admin, or when the queue was
+// TakeReset returns the offset that a pull must move to: after a reset by an admin, or when the queue was
 // recreated or truncated and the consumer's offset is stale. code is the response code, or Success for no move.
 func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	offsets := t.deps.Offsets
@@ -165,24 +164,7 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 	if client == "" {
 		return t.takeGroupReset(peerID, h)
 	}
-	r := queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}
-	if t.isSeek(peerID, h) {
-		offsets.TakeRewind(r.reader, r.topic, r.queueID)
-	}
-	name := r.reader
-	if offsets.Outdated(h.ConsumerGroup, h.Topic, h.QueueID, 0) {
-		name = h.ConsumerGroup // an admin reset the offset while the group was offline
-	}
-	offset, moved := offsets.TakeReset(name, h.Topic, h.QueueID, h.QueueOffset)
-	if !moved {
-		return t.rewindAfterLoss(r, peerID, h)
-	}
-	t.loss.endReplay(r)
-	t.loss.accept(r)
-	if offset == 0 && h.QueueOffset == 0 {
-		return 0, protocol.Success // PULL_OFFSET_MOVED would only pause the client
-	}
-	return offset, protocol.PullOffsetMoved
+	return t.takeMemberReset(queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}, peerID, h)
 }
 
 func (t *Tracker) queueEnd(topic string, queueID int32) int64 {

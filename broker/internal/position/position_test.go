@@ -285,3 +285,45 @@ func TestAPullConsumerKeepsItsBufferAndRepeatsNoOldMessage(t *testing.T) {
 	h := &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: 4, SysFlag: protocol.PullFlagSuspend}
 	require.Equal(t, "retry 3", outcome(tracker.TakeReset(1, h)))
 }
+
+func (t *Tracker) pullAt(peerID uint64, offsets ...int64) (outcomes []string) {
+	for _, offset := range offsets {
+		outcomes = append(outcomes, outcome(t.TakeReset(peerID, &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset})))
+	}
+	return outcomes
+}
+
+func TestABroadcastConsumerThatReloadsItsOldOffsetIsMovedAgain(t *testing.T) {
+	for name, cause := range map[string]func(*Tracker){
+		"reset":           func(tracker *Tracker) { tracker.Reset("G", "T", map[int32]int64{0: 0}) },
+		"recreated topic": func(tracker *Tracker) { tracker.TopicDeleted("T", []int32{0}) },
+		"empty store":     func(tracker *Tracker) { tracker.SetStoreEmpty(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tracker, _, _ := newTracker(t)
+			tracker.join(1, protocol.Broadcasting)
+			cause(tracker)
+			require.Equal(t, []string{"moved 0", "retry 0", "served", "served"}, tracker.pullAt(1, 4, 4, 0, 2))
+
+			data := protocol.ConsumerData{ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting}
+			tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
+			require.Equal(t, []string{"retry 0", "served", "served"}, tracker.pullAt(2, 4, 0, 4), "it has restarted at its stored offset")
+		})
+	}
+}
+
+func TestAResetReachesEveryOfflineBroadcastConsumer(t *testing.T) {
+	for offline := uint64(1); offline <= 2; offline++ {
+		tracker, _, _ := newTracker(t)
+		tracker.join(1, protocol.Broadcasting)
+		tracker.join(2, protocol.Broadcasting)
+		for i := range offline {
+			tracker.deps.Consumers.Drop(fakePeer{id: i + 1})
+		}
+		tracker.Reset("G", "T", map[int32]int64{0: 1})
+		for id := uint64(1); id <= 2; id++ {
+			tracker.join(id, protocol.Broadcasting)
+			require.Equal(t, []string{"moved 1", "served", "served"}, tracker.pullAt(id, 5, 1, 5))
+		}
+	}
+}

@@ -91,6 +91,14 @@ func (l *loss) continueReplay(r queueReader, peerID uint64, offset int64, now ti
 	return 0, false
 }
 
+// resumeReplay is continueReplay with the results of TakeReset.
+func (t *Tracker) resumeReplay(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
+	if from, again := t.loss.continueReplay(r, peerID, h.QueueOffset, t.deps.Clock.Now()); again {
+		return from, protocol.PullRetryImmediately
+	}
+	return 0, protocol.Success
+}
+
 func (p *replay) covers(offset int64) bool { return p.from < offset && offset <= p.to }
 
 func (l *loss) endReplay(r queueReader) {
