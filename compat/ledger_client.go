@@ -63,11 +63,17 @@ var clientLedger = []Entry{
 	{"topic-spread", "offsets", Deliberate,
 		"When UPDATE_AND_CREATE_TOPIC adds an existing topic to another Broker, the topic's consumer groups start at the first message on that " +
 			"Broker. In Apache RocketMQ they may start at the end. While a master in the route does not respond, all groups start at the first " +
-			"message, for up to 24 hours, and the response has a warning. A replica group that is missing from the route is not queried.",
+			"message, for up to 24 hours, and the response has a warning. " +
+			"With rocketd NameServers, that includes a replica group that has been down for less than 24 hours and was not drained.",
 		"Messages that reach the new Broker before the consumers do would be lost.", nil},
 	{"unread-queues", "offsets", Deliberate, "GET_CONSUME_STATS and GET_BROKER_CONSUME_STATS also list queues beyond the topic's queue count that hold messages which the group has not consumed. GET_TOPIC_STATS_INFO lists removed queues only for rocketd's own tools. The lag metrics include these messages, and the response to the request that reduced the read queues reports them. Apache RocketMQ omits them.", "With a reported lag of 0, unread messages would expire unnoticed.", nil},
 	{"correction-keeps", "offsets", Deliberate, "QUERY_CORRECTION_OFFSET ignores the groups in filterGroups. Apache RocketMQ deletes their offsets.", "A consumer group without offsets can skip its backlog.", nil},
-	{"broadcast-places", "offsets", Deliberate, "The Broker tracks the offsets of each client in a broadcasting group. An offset reset reaches all connected clients, and the group's progress is that of its slowest client. In Apache RocketMQ, only one client learns of each queue's reset, and the progress is the group's stored offset, which is missing or stale, so the lag grows forever.", "Clients would miss a requested replay, and the reported progress would describe no client.", nil},
+	{"broadcast-places", "offsets", Deliberate,
+		"The Broker tracks the offsets of each client in a broadcasting group. An offset reset reaches all known clients, even offline ones. A " +
+			"push consumer that does not follow PULL_OFFSET_MOVED then gets PULL_RETRY_IMMEDIATELY. The group's progress is that of its slowest " +
+			"client. In Apache RocketMQ, only one client learns of each queue's reset, and the progress is the group's stored offset, which is " +
+			"missing or stale, so the lag grows forever.",
+		"Clients would miss a requested replay, and the reported progress would describe no client.", nil},
 	{"subscription-hold", "offsets", Deliberate,
 		"With subscription.hold, a queue waits at a message that only another member subscribes to (docs/reference/subscription-hold.md). A " +
 			"new filter waits for the slaves, and a consumer without a heartbeat is queried for its own. Apache RocketMQ rejects the attribute and skips such " +

@@ -43,7 +43,7 @@ func (s *Server) route(ctx context.Context, c *remoting.Call, h *protocol.RouteH
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready: %v", err)
 	}
 	route, ok := s.registry.route(h.Topic, requesterOf(c), cfg.SupportActingMaster)
-	if names, scaleOut := c.Request().Field("rocketdScaleOut"); scaleOut {
+	if names, scaleOut := c.Request().Field(diagnostics.ScaleOutField); scaleOut {
 		s.registry.addScaleOutGroups(route, h.Topic, names, requesterOf(c))
 		ok = len(route.BrokerDatas) > 0
 	}

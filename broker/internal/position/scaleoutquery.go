@@ -18,6 +18,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )
@@ -95,7 +96,7 @@ func (r *groupRound) query(ctx context.Context, q *groupQuery) {
 // the replica groups that are down, and the pending ones that have returned without the topic.
 func (r *groupRound) otherMasters(ctx context.Context, q *groupQuery) (masters map[string]string, err error) {
 	req := protocol.NewRequest(protocol.GetRouteInfoByTopic, &protocol.RouteHeader{Topic: q.Topic, AcceptStandardJSONOnly: new(true)})
-	req.SetField("rocketdScaleOut", strings.Join(q.Pending, ",")+",")
+	req.SetField(diagnostics.ScaleOutField, strings.Join(q.Pending, ",")+",")
 	rpc.AsTool(req) // a new topic has no route, which doctor must not blame on clients
 	masters, responded := map[string]string{}, false
 	for _, addr := range r.nameServers {

@@ -43,6 +43,11 @@ const ReplicaIDField = "replicaId"
 // milliseconds. The Broker omits it while its commit log is empty, and sends -1 while it is being drained.
 const NonEmptyField = "nonEmptyMs"
 
+// ScaleOutField is an extension field of GET_ROUTEINFO_BY_TOPIC with comma-separated broker names. It ends with a comma, so that
+// it is never empty. The route then also lists those of them that are registered and, without addresses, the replica groups
+// that are down and may have the topic.
+const ScaleOutField = "rocketdScaleOut"
+
 // Member is a Broker that has registered with a NameServer, now or earlier.
 type Member struct {
 	Cluster string `json:"cluster"`
