@@ -37,6 +37,7 @@ type commitLog struct {
 	partial     partialWrite // under mu; bytes of a failed write that are still to be erased
 	next        nextSegment
 	prefault    prefaulter
+	zeroed      zeroFill
 	cold        *coldLog
 
 	unlocked notify.Broadcast // ends awaitSlowAppend

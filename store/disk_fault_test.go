@@ -104,7 +104,7 @@ func faultRun(t *testing.T, seed int64, fault func(rng *rand.Rand) func(op vfs.O
 func (m *crashModel) stepFailing() {
 	switch m.rng.Intn(6) {
 	case 0:
-		if m.s.flushLog() == nil {
+		if m.flushLog() == nil {
 			m.flushed = m.s.Marks().Flushed
 		}
 	case 1:

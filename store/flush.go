@@ -112,7 +112,12 @@ func (s *Store) runLogFlusher(ctx context.Context) error {
 			return s.flushLog()
 		case <-s.flushKick:
 			runtime.Gosched() // let other goroutines append first, so that they share this fsync
-			if s.unflushed() > 0 {
+			if bytes := s.unflushed(); bytes > 0 {
+				nowMs := s.nowMs()
+				s.fsyncLoad.add(nowMs, bytes)
+				if s.fsyncLoad.latencyBound(nowMs) {
+					s.fillZeros()
+				}
 				s.log.cold.reader.Fsync(flush)
 			} else {
 				flush()

@@ -105,6 +105,9 @@ func crashRun(t testing.TB, seed int64) int {
 func (m *crashModel) open(disk *vfs.Mem, boot string) *Store {
 	s := newStoreAfter(m.t, disk, m.cfg, boot)
 	s.queues.syncfsThreshold = []int{1, 3, syncfsThreshold}[m.seed%3]
+	if m.seed%4 >= 2 {
+		s.log.allocateStep *= 4 // fillZeros then reaches pages without records
+	}
 	return s
 }
 
@@ -187,7 +190,7 @@ func (m *crashModel) step() {
 	}
 	switch m.rng.Intn(14) {
 	case 0:
-		require.NoError(m.t, m.s.flushLog())
+		require.NoError(m.t, m.flushLog())
 		m.flushed = m.s.Marks().Flushed
 	case 1:
 		require.NoError(m.t, m.s.dispatchAll())
@@ -206,6 +209,14 @@ func (m *crashModel) step() {
 	default:
 		require.Empty(m.t, m.put())
 	}
+}
+
+// flushLog fsyncs the commit log, half of the time with zeros after its end.
+func (m *crashModel) flushLog() error {
+	if m.serial%2 == 0 {
+		m.s.fillZeros()
+	}
+	return m.s.flushLog()
 }
 
 // put stores a batch, or messages for several queues with PutEach. It returns the errors of the rejected messages.

@@ -141,6 +141,7 @@ type Store struct {
 	flushing       sync.Mutex
 	flushingQueues sync.Mutex // serializes flushQueues; it precedes all other locks
 	flushHealth    flushHealth
+	fsyncLoad      fsyncLoad
 	killed         bool        // see Killed
 	cacheLost      bool        // unflushed data of a killed process is lost although the system has not rebooted
 	queuesInvalid  atomic.Bool // a consume queue is corrupt, and the recovery marker records that
