@@ -23,6 +23,10 @@ type appendRequest struct {
 	hashes []int32 // index key hashes of all records
 	alone  bool    // see Arrival.Alone
 
+	// the result of a combined append, set by its leader (appendcombine.go)
+	stored int
+	err    error
+
 	light    []lightRecord       // the records that have light queues (lightappend.go)
 	newLight map[string]struct{} // the light queues that they create
 	arrivals []Arrival           // in these queues
@@ -57,6 +61,12 @@ func (a *appendRequest) free() {
 	if cap(a.buf) > maxPooledBytes {
 		return
 	}
+	a.reset()
+	appendRequestPool.Put(a)
+}
+
+// reset empties the request and keeps its buffers.
+func (a *appendRequest) reset() {
 	clear(a.groups)
 	if len(a.light) > 0 || a.newLight != nil {
 		clear(a.light)
@@ -64,7 +74,6 @@ func (a *appendRequest) free() {
 		a.light, a.arrivals, a.newLight = a.light[:0], a.arrivals[:0], nil
 	}
 	a.buf, a.groups, a.recs, a.hashes, a.alone = a.buf[:0], a.groups[:0], a.recs[:0], a.hashes[:0], false
-	appendRequestPool.Put(a)
 }
 
 // appendRun is a sequence of records from one appendRequest that is stored with a single write.
@@ -115,19 +124,26 @@ func (s *Store) appendGroups(a *appendRequest) (stored int, err error) {
 			return 0, err
 		}
 	}
-	if err := s.lockAppend(); err != nil {
-		return 0, err
+	if s.combiner.open.Load() == nil && s.log.mu.TryLock() {
+		stored, err = s.appendLocked(a)
+		s.unlockAppend()
+	} else {
+		stored, err = s.appendContended(a)
 	}
+	if stored > 0 {
+		s.kickDispatcher()
+		s.notifyArrivals(a, stored)
+	}
+	return stored, err
+}
+
+// appendLocked stores the groups with as few writes as the segments allow. The caller holds the append lock.
+func (s *Store) appendLocked(a *appendRequest) (stored int, err error) {
 	for stored < len(a.groups) && err == nil {
 		r := a.runFrom(stored, s.log.remaining(), s.log.frame)
 		if err = s.appendRun(&r); err == nil {
 			stored += len(r.groups)
 		}
-	}
-	s.unlockAppend()
-	if stored > 0 {
-		s.kickDispatcher()
-		s.notifyArrivals(a, stored)
 	}
 	return stored, err
 }
@@ -168,18 +184,6 @@ func (s *Store) busyMs() int64 {
 		return s.nowMs() - since
 	}
 	return 0
-}
-
-// lockAppend takes the append lock. It fails if the current holder exceeds osPageCacheBusyTimeOutMills.
-func (s *Store) lockAppend() error {
-	if s.log.mu.TryLock() {
-		return nil
-	}
-	if err := s.awaitSlowAppend(); err != nil {
-		return err
-	}
-	s.log.mu.Lock()
-	return nil
 }
 
 // awaitSlowAppend waits while an append is blocked on the disk. Unlike a wait for the lock, it ends with ErrPageCacheBusy

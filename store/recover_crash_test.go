@@ -251,6 +251,8 @@ func (m *crashModel) put() (rejected []error) {
 		for _, p := range each[len(rs):] {
 			p.Err = err
 		}
+	} else if m.serial%2 == 0 && !m.cfg.LightQueuesEnabled() { // light queue appends wait for their own lock
+		m.putCombined(each)
 	} else {
 		m.s.PutEach(each)
 	}

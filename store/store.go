@@ -152,6 +152,7 @@ type Store struct {
 	tailEntries atomic.Int64 // number of consume queue entries not yet written to files
 	confirm     confirmState
 
+	combiner  appendCombiner
 	dispatch  dispatcher
 	healer    healer
 	kick      notify.Signal // the dispatcher has work
