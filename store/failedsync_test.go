@@ -227,7 +227,7 @@ func TestAKillSoonAfterAFailedSync(t *testing.T) {
 		}
 		return nil
 	})
-	require.ErrorIs(t, s.index.sync(), syscall.EIO)
+	require.ErrorIs(t, s.syncIndex(), syscall.EIO)
 	var killed *vfs.Mem
 	m.SetFault(func(op vfs.Op) error {
 		if killed == nil && op.Changes() && strings.Contains(op.Name, "/commitlog/") {

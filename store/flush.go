@@ -109,6 +109,7 @@ func (s *Store) runLogFlusher(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			s.fsyncLoad.confirmedMs.Store(0) // a shutdown fsyncs the index at full speed
 			return s.flushLog()
 		case <-s.flushKick:
 			runtime.Gosched() // let other goroutines append first, so that they share this fsync
@@ -266,7 +267,7 @@ func (s *Store) flushQueues(minBytes int64) error {
 
 	err := s.queues.sync(jobs)
 	if err == nil && s.index != nil && all {
-		err = s.index.sync()
+		err = s.syncIndex()
 	}
 	if err != nil {
 		s.redirty(jobs)

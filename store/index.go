@@ -8,7 +8,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"path"
 	"slices"
@@ -338,24 +337,6 @@ func (x *keyIndex) nextName() (string, error) {
 		}
 	}
 	return path.Join(x.dir, stamp), nil
-}
-
-// sync fsyncs the newest file; the others are already durable.
-func (x *keyIndex) sync() error {
-	x.mu.Lock()
-	n := len(x.files)
-	if n == 0 || !x.files[n-1].dirty {
-		x.mu.Unlock()
-		return nil
-	}
-	f := x.files[n-1]
-	f.dirty = false
-	f.prepareSync()
-	x.mu.Unlock()
-	if err := f.file.Sync(); !errors.Is(err, fs.ErrClosed) { // a closed file was removed by a truncation and needs no fsync
-		return err
-	}
-	return nil
 }
 
 func (x *keyIndex) close() error {

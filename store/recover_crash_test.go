@@ -108,6 +108,9 @@ func (m *crashModel) open(disk *vfs.Mem, boot string) *Store {
 	if m.seed%4 >= 2 {
 		s.log.allocateStep *= 4 // fillZeros then reaches pages without records
 	}
+	if m.seed%7 >= 3 {
+		s.fsyncLoad.confirmedMs.Store(s.nowMs()) // the index is fsynced in parts, until the clock has advanced
+	}
 	return s
 }
 

@@ -260,6 +260,23 @@ func (m *memMapping) Store(off int64, b []byte) error {
 	return nil
 }
 
+// SyncRange loses all dirty pages of the file if a fault is injected, as Sync does.
+func (m *memMapping) SyncRange(off, n int64) error {
+	f := m.f
+	fault := f.m.inject(Op{Kind: "sync", Name: f.name, Off: off, N: n})
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	if fault != nil {
+		f.n.sync(false)
+		return fault
+	}
+	for page := off / memPage; page*memPage < off+n; page++ {
+		delete(f.n.undo, page)
+	}
+	f.n.synced = f.n.size
+	return nil
+}
+
 func (m *memMapping) Load(int64, int64) {}
 
 func (m *memMapping) Hold(off, n int64) error {

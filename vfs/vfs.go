@@ -140,6 +140,13 @@ type PageCache interface {
 	Evict(off, n int64)
 }
 
+// RangeSyncer fsyncs a part of a mapped file. The mappings of Mem implement it, and those of OS on Linux.
+type RangeSyncer interface {
+	// SyncRange is File.Sync for [off, off+n), which may extend beyond the mapping. An error may concern any part of the
+	// file, and File.Sync does not report it again.
+	SyncRange(off, n int64) error
+}
+
 // ReadFile returns the contents of a file.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name, ReadOnly)
