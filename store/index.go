@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -36,6 +37,8 @@ type keyIndex struct {
 
 	needsRenew bool // the newest entries may be only in the page cache and must be written again
 	crashed    bool // an fsync failed or recovery was interrupted, so entries may be missing
+
+	queries atomic.Int32 // the running calls of QueryIndex
 
 	mu     sync.RWMutex // queries take the read lock, the dispatcher the write lock
 	files  []*indexFile // the index files, oldest first
@@ -380,6 +383,8 @@ func (s *Store) QueryIndex(topic, key string, maxNum int, beginMs, endMs int64) 
 	if s.index == nil {
 		return nil, 0, 0, nil
 	}
+	s.index.queries.Add(1)
+	defer s.index.queries.Add(-1)
 	if err := s.dispatchAll(); err != nil {
 		return nil, 0, 0, err
 	}

@@ -9,6 +9,7 @@ package store
 import (
 	"errors"
 	"io/fs"
+	"runtime"
 
 	"rocketd/vfs"
 )
@@ -67,6 +68,11 @@ func (s *Store) syncSlots(parts vfs.RangeSyncer, from, end int64) error {
 	for ; from < end; from += indexPartBytes {
 		if err := s.disk.checkSync(parts.SyncRange(from, min(indexPartBytes, end-from))); err != nil {
 			return err
+		}
+		if s.index.queries.Load() > 0 { // they wait for the dispatcher, and deduplication gives up after 200 ms
+			s.index.mu.RUnlock()
+			runtime.Gosched()
+			s.index.mu.RLock()
 		}
 	}
 	return nil

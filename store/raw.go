@@ -319,6 +319,8 @@ func (s *Store) recordBefore(phyOffset int64) int64 {
 
 // TruncateTo durably truncates commit log, consume queues and index at phyOffset, which must be a record boundary.
 func (s *Store) TruncateTo(phyOffset int64) error {
+	s.flushingQueues.Lock() // a flush that began earlier would advance the checkpoint to the old end
+	defer s.flushingQueues.Unlock()
 	if s.light != nil {
 		s.light.flushing.Lock()
 		defer s.light.flushing.Unlock()
