@@ -66,7 +66,8 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 	if err := b.drain.CheckSend(h.Topic); err != nil {
 		return nil, err
 	}
-	if b.replication.SendDurability(c.Request()) != 0 && b.replication.Pending.Full() {
+	mayPark := b.replication.SendDurability(c.Request()) != 0 || message.IsRetryTopic(h.Topic)
+	if mayPark && b.replication.Pending.Full() {
 		return nil, protocol.Errorf(protocol.SystemBusy, remoting.Overload)
 	}
 	topic, known := b.topics.Get(h.Topic)

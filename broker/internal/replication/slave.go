@@ -32,8 +32,8 @@ type slave struct {
 	checkedAddr atomic.Pointer[string]   // the static master's address for requests when haConn was opened
 	// tombstonesUnchecked says that haConn was opened before that address was known, and so without restoreUndeletedTopics.
 	tombstonesUnchecked atomic.Bool
-	strictMaster        bool // the master has strictConfirmOffset; used only by the HA client
-	reportedAhead       bool // see promotion.go; used only by connectStatic
+	strictMaster        atomic.Pointer[bool] // the static master's strictConfirmOffset, once it is known
+	reportedAhead       bool                 // see promotion.go; used only by connectStatic
 
 	mode           modeState
 	membersChanged notify.Signal // signalled when a NameServer reports a change in the replica group
@@ -231,11 +231,9 @@ func (m *Manager) OffsetMovedCode() int32 {
 func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	s.resetProgress()
 	if addr := s.masterAddr(); addr != "" {
-		config, err := s.fetchPeerConfig(ctx, addr)
-		if err != nil {
+		if err := s.checkStaticMaster(ctx, addr); err != nil {
 			return 0, err
 		}
-		s.strictMaster = config["strictConfirmOffset"] == "true"
 		s.checkedAddr.Store(&addr)
 		body, err := s.fetch(ctx, addr, request(protocol.GetAllTopicConfig))
 		if err == nil {

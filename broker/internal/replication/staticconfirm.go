@@ -60,9 +60,18 @@ func (t *slaveLagTracker) check(acked, end int64, timeout time.Duration) {
 // flushesFirst reports whether consumers and slaves get only what this Broker has fsynced.
 func (c *Config) flushesFirst() bool { return c.SyncFlush || c.StrictConfirm }
 
+// checkStaticMaster is checkPeerName, and also adopts the master's strictConfirmOffset.
+func (s *slave) checkStaticMaster(ctx context.Context, addr string) error {
+	config, err := s.fetchPeerConfig(ctx, addr)
+	if err == nil {
+		s.strictMaster.Store(new(config["strictConfirmOffset"] == "true"))
+	}
+	return err
+}
+
 // flushStatic fsyncs what a static slave must not acknowledge sooner.
 func (s *slave) flushStatic(ctx context.Context) error {
-	if s.cfg.StrictConfirm || s.strictMaster {
+	if master := s.strictMaster.Load(); s.cfg.StrictConfirm || (master != nil && *master) {
 		return s.store.AwaitFlush(ctx, s.maxOffset())
 	}
 	if s.cfg.ActingMaster {
