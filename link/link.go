@@ -8,7 +8,6 @@ package link
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -116,7 +115,8 @@ func (l *Links) Dial(dial Dial) Dial {
 			return nc, err
 		}
 		stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
-		secure, err := l.client.Over(nc)
+		socket := newBufferedConn(nc)
+		secure, err := l.client.Over(socket)
 		if err == nil {
 			err = l.authenticateOutgoing(secure)
 		}
@@ -127,11 +127,6 @@ func (l *Links) Dial(dial Dial) Dial {
 			_ = nc.Close() // the handshake error is the one to report
 			return nil, fmt.Errorf("%w: %w", ErrStranger, err)
 		}
-		return dialledConn{secure}, nil
+		return dialledConn{secure, socket}, nil
 	}
 }
-
-// dialledConn closes without sending close_notify, which could block if the peer is not reading.
-type dialledConn struct{ *tls.Conn }
-
-func (d dialledConn) Close() error { return d.NetConn().Close() }
