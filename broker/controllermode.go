@@ -40,8 +40,8 @@ type ControllerSettings struct {
 	SyncControllerMetadataPeriod int64 `conf:"syncControllerMetadataPeriod,hot"`
 	// Among in-sync replicas with equal commit logs, the one with the lowest value becomes master.
 	BrokerElectionPriority int32 `conf:"brokerElectionPriority,hot"`
-	// A send always waits for all in-sync replicas. If this is false, it also needs at least `inSyncReplicas` of them, and
-	// otherwise only `minInSyncReplicas`.
+	// Keep slow slaves in the SyncStateSet, in every elected mode. In controller mode, a send then needs only
+	// `minInSyncReplicas` in-sync replicas, not `inSyncReplicas`.
 	AllAckInSyncStateSet bool `conf:"allAckInSyncStateSet,hot"`
 	// This Broker replicates, but never joins the SyncStateSet: no send waits for it, and it is not elected.
 	AsyncLearner bool `conf:"asyncLearner,static"`

@@ -66,6 +66,10 @@ var replicationLedger = []Entry{
 		"Consumer groups must not be rewound by a failover.", nil},
 	{"ha-lost-metadata", "replication", Deliberate, "A master that has lost a metadata file restores it from a slave, and its slaves stop replicating metadata until then. In Apache RocketMQ the master starts with an empty table, and its slaves replicate that.", "Topics, groups, offsets and users survive the loss of a file.", nil},
 	{"controller-mode-acks", "replication", Deliberate, "With enableControllerMode a send is acknowledged when all in-sync replicas have it on disk, whatever allAckInSyncStateSet and flushDiskType are. By default Apache RocketMQ waits for no slave. A slave leaves the SyncStateSet after lagging for 2 s; haMaxTimeSlaveNotCatchup and checkSyncStateSetPeriod have no effect. While no controller confirms that, sends are rejected.", "A failover must not lose an acknowledged message, and sends wait for a lagging slave until it has left.", nil},
+	{"slow-slave", "replication", Deliberate,
+		"Unless allAckInSyncStateSet=true, an elected master removes a slow slave from the SyncStateSet while a majority remains " +
+			"(docs/reference/replication.md#slow-slaves). Apache RocketMQ keeps it electable, but does not wait for it.",
+		"Every electable replica must have all acknowledged messages, and one slow replica must not delay all sends.", nil},
 	{"controller-mode-partition", "replication", Deliberate, "A master that is partitioned from its slaves does not shrink the SyncStateSet below minInSyncReplicas while that many slaves reach the controller. It hands over to one of them after controllerHeartBeatTimeoutMills.", "In Apache RocketMQ the master rejects sends until the partition ends, and no slave can be elected.", nil},
 	{"controller-mode-identity", "replication", Deliberate,
 		"In controller mode, a Broker that has lost data takes a new id (docs/reference/controller.md). A master starts a new epoch after a " +

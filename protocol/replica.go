@@ -23,6 +23,16 @@ type HAConnection struct {
 	InSync                  bool   `json:"inSync"`
 	TransferredByteInSecond int64  `json:"transferredByteInSecond"`
 	TransferFromWhere       int64  `json:"transferFromWhere"`
+
+	Slow *SlowSlave `json:"slow,omitempty"` // only from an elected rocketd master
+}
+
+// SlowSlave describes a slave that has recently acknowledged much later than a majority of the replicas.
+type SlowSlave struct {
+	BrokerID   int64 `json:"brokerId"`
+	DelayMs    int64 `json:"delayMillis"`    // by how much it last trailed the majority
+	DurationMs int64 `json:"durationMillis"` // for how long it has been slow
+	Evicted    bool  `json:"evicted"`        // the master has removed it from the SyncStateSet in that time
 }
 
 // HAClient is the connection of a slave to its master.

@@ -52,7 +52,7 @@ var warningRules = []rule{
 	newRule("controller-recovering", "The controller lacks a SyncStateSet", "Run `electMaster`", replicaGroups(groupRecovering)),
 	newRule("slave-missing", "Too few slaves replicate", "Start or reconnect them", brokers(slaveMissing)),
 	newRule("slave-metadata", "A slave replicates no metadata", "Check its log", brokers(slaveLacksMetadata)),
-	newRule("slave-behind", "A slave lags", "Check its disk and network", brokers(slaveBehind)),
+	newRule("slave-behind", "A slave lags", "Check its disk and network", brokers(slaveBehind), brokers(slaveSlow)),
 	newRule("replication-async", "A `SYNC_MASTER` does not wait", "Set `inSyncReplicas=2`", brokers(syncMasterDoesNotWait)),
 	newRule("users-differ", "Masters differ in users or ACLs", "Repeat the missed changes", brokers(accountsDiffer)),
 	newRule("topics-differ", "A master lacks topics", "Run `resources apply`", brokers(topicsDiffer)),

@@ -253,6 +253,33 @@ func slaveBehind(s *Snapshot, b *Broker) *Finding {
 	}
 }
 
+// minSlowSlaveTime keeps a short stall of a healthy slave from being reported.
+const minSlowSlaveTime = 30 * time.Second
+
+// slaveSlow reports a slave that its elected master has measured as slow, unless slaveBehind reports it.
+func slaveSlow(s *Snapshot, b *Broker) *Finding {
+	master := s.serving[b.Name]
+	if master == nil || master.Slaves == nil || slaveBehind(s, b) != nil {
+		return nil
+	}
+	for _, conn := range master.Slaves.HAConnectionInfo {
+		slow := conn.Slow
+		if slow == nil || slow.BrokerID != b.ID || millis(slow.DurationMs) < minSlowSlaveTime {
+			continue
+		}
+		f := &Finding{
+			detail: b.Addr, cause: "slow", Level: Watch, What: say.T("a slow slave delays sends"),
+			Evidence: say.T("{1} acknowledges messages {2} ms later than the other replicas.", describeReplica(b.ID, b.Addr), slow.DelayMs),
+			WayOut:   say.T("Check the slave's disk, CPU and network."), Command: say.Command("haStatus", "-b", master.Addr),
+		}
+		if !conn.InSync {
+			f.What = say.T("a slow slave has left the SyncStateSet")
+		}
+		return f
+	}
+	return nil
+}
+
 func timerLate(s *Snapshot, b *Broker) *Finding {
 	late, waiting := time.Duration(b.Number("timerReadBehind"))*time.Second, b.Number("timerCongestNum")
 	if b.report != nil {

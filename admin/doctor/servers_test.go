@@ -22,6 +22,19 @@ func TestAMissingSlavesErrorIsQuoted(t *testing.T) {
 	require.Contains(t, say.English.Text(p.last.Findings[0].Evidence), "The slave slave:1 reports: connection refused.")
 }
 
+func TestASlaveThatStaysSlowIsNamed(t *testing.T) {
+	p := newFixture()
+	slowFor := func(ms string) string {
+		body := `{"haConnectionInfo":[{"slow":{"brokerId":1,"delayMillis":70,"evicted":true,"durationMillis":` + ms + `}}]}`
+		p.responses = map[int32]*protocol.Command{protocol.GetBrokerHAStatus: {Body: []byte(body)}}
+		p.diagnose(time.Minute)
+		return p.diagnose(time.Minute)
+	}
+	require.Empty(t, slowFor("500"))
+	require.Equal(t, "watch slave-behind", slowFor("30000"))
+	require.Contains(t, say.English.Text(p.last.Findings[0].Evidence), "slave:1 (ID 1) acknowledges messages 70 ms later")
+}
+
 func TestASlaveThatNeverHadAMasterMayHaveAnotherBrokerName(t *testing.T) {
 	for end, want := range map[string]string{"0": "brokerName probably differs", "100": "Start the master"} {
 		p := newFixture()

@@ -40,7 +40,12 @@ type rejection struct {
 
 // Change replaces the SyncStateSet of the state with next.Version. After an error, Look includes the replicas that the
 // controller may still add.
-func (c *Client) Change(next election.State) error {
+func (c *Client) Change(next election.State) error { return c.change(next, false) }
+
+// ChangeExactly is Change, but changes nothing if the controller takes one of the new members for dead.
+func (c *Client) ChangeExactly(next election.State) error { return c.change(next, true) }
+
+func (c *Client) change(next election.State, exactly bool) error {
 	var ids []int64
 	for _, r := range next.InSync {
 		ids = append(ids, r.Broker)
@@ -64,7 +69,7 @@ func (c *Client) Change(next election.State) error {
 	}
 	defer c.pollNow.Notify() // a poll resolves an unknown outcome
 	err := c.propose(ctx, next, ids)
-	if rpc.Rejected(err, protocol.ControllerBrokerNotAlive, protocol.ControllerInvalidReplicas) {
+	if !exactly && rpc.Rejected(err, protocol.ControllerBrokerNotAlive, protocol.ControllerInvalidReplicas) {
 		c.update(func() { c.rejected = rejection{ids, c.Clock.Now(), err} })
 		// One replica that cannot reach the controller must not block the removal of another.
 		if alive := c.keepAlive(ctx, m.id, ids); len(alive) < len(ids) && !slices.Equal(alive, m.mastered.inSync) {

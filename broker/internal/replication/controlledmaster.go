@@ -71,6 +71,10 @@ func (c *ControllerMode) keepsLagging(lagging []int64, elapsed time.Duration) bo
 	return c.client.YieldIfPartitioned(lagging, c.minInSync(), elapsed)
 }
 
+func (c *ControllerMode) changeExactly(next election.State) error {
+	return c.client.ChangeExactly(next)
+}
+
 // onConfirm advances the confirm offset that Java slaves receive. A slave's report can end within a record, so it is
 // rounded down to the end of a confirmed message.
 func (c *ControllerMode) onConfirm(confirmOffset int64, confirmed []store.Arrival) {

@@ -113,6 +113,9 @@ func (m *Manager) ElectMaster(ctx context.Context, c *remoting.Call, h *protocol
 		}
 		return nil, nil
 	}
+	if m.isRaftGroup() || m.slownessOf(h.BrokerID) != nil { // in controller mode a new master removes the other members anyway
+		m.readmitSlowSlaves(ctx)
+	}
 	if m.isElectedMaster() && !m.isRaftGroup() && rpc.IntField(c.Request(), rpc.ExtHandover) == m.epoch.Number() {
 		if state, _, _ := m.epoch.voter.Look(); !slices.Contains(brokerIDs(state.InSync), h.BrokerID) { // a new master has just removed it
 			return nil, protocol.Errorf(protocol.ControllerElectMasterFailed, failed+": broker %d is not in sync", h.BrokerID)

@@ -27,6 +27,8 @@ type ControllerConfig struct {
 // ControllerClient is the Voter of controller mode; controllerclient.Client implements it.
 type ControllerClient interface {
 	Voter
+	// ChangeExactly implements masterRules.changeExactly.
+	ChangeExactly(next election.State) error
 	// DiscardIdentity drops the broker id. The new one is not in the SyncStateSet.
 	DiscardIdentity() error
 	// RoleChanged triggers a query to the controller.

@@ -20,6 +20,7 @@ import (
 	"rocketd/broker/durable"
 	"rocketd/broker/election"
 	"rocketd/broker/ha"
+	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
@@ -43,8 +44,10 @@ type electedMaster struct {
 	mu     sync.Mutex
 	set    *syncStateSet // the in-sync replicas and the confirm offset; guarded by mu
 	rounds roundPacer    // guarded by mu
+	slow   slowSlaves    // guarded by mu
 
-	blocked atomic.Bool // a replica lags, and the attempt to remove it from the SyncStateSet has failed
+	slowFound notify.Signal // a member of the SyncStateSet is slow
+	blocked   atomic.Bool   // a replica lags, and the attempt to remove it from the SyncStateSet has failed
 
 	lastFailure  string             // the last logged error of a change; used only by maintainSyncStateSet
 	shortSince   time.Time          // since when too few replicas have caught up for sends; used only by maintainSyncStateSet
@@ -168,8 +171,12 @@ func (r *electedMaster) advanceConfirmOffset() {
 	r.mu.Lock() // held while the offsets are read, so that no replica with a lower offset joins in between
 	grown, confirmed := r.set.advance(r.offsetOf, r.epoch.mode.minInSync())
 	confirmOffset, ackOffset := r.set.confirmOffset, r.set.ackOffset
+	now, marks := r.Clock.Now(), r.store.Marks()
 	if grown {
-		r.rounds.confirmed(r.Clock.Now(), confirmOffset)
+		r.rounds.confirmed(now, confirmOffset)
+	}
+	if r.slow.observe(now, marks.Appended, marks.Flushed, r.offsetOf) {
+		r.slowFound.Notify()
 	}
 	r.mu.Unlock()
 	if grown && confirmOffset > 0 {
@@ -259,10 +266,8 @@ func (r *electedMaster) maintainSyncStateSet(ctx context.Context) error {
 	r.store.RequestFlush()
 	lastCommit, resigning := r.Clock.Now(), false
 	for target := r.startOffset; ; {
-		select {
-		case <-ctx.Done():
+		if !r.awaitCheck(ctx) {
 			return nil
-		case <-r.Clock.After(checkInterval):
 		}
 		state, leads, _ := r.epoch.voter.Look()
 		if !leads || state.Reign != r.epoch.state.Reign {
@@ -270,6 +275,7 @@ func (r *electedMaster) maintainSyncStateSet(ctx context.Context) error {
 		}
 		r.logSyncStateSet(state.InSync) // a change that returned an error may have been committed after all
 		next, stalled := r.checkReplicas(state.InSync, target)
+		replaceable := r.evictedSlaveHas(target) // it may lack metadata, which it gets only while the confirm offset advances
 		target = r.maxOffset()
 		err := r.store.Writeable()
 		if err == nil {
@@ -290,7 +296,7 @@ func (r *electedMaster) maintainSyncStateSet(ctx context.Context) error {
 			r.epoch.voter.Resign()
 			continue
 		}
-		if r.keepsElectable(state.InSync, next) {
+		if r.keepsElectable(state.InSync, next) && !replaceable {
 			r.blocked.Store(true)
 			continue
 		}
@@ -300,7 +306,7 @@ func (r *electedMaster) maintainSyncStateSet(ctx context.Context) error {
 			}
 		}
 		lastCommit = r.Clock.Now()
-		failed := r.alterSyncStateSet(state, next)
+		failed := r.alterSyncStateSet(state, next, r.epoch.voter.Change)
 		r.blocked.Store(failed && shrinks)
 	}
 }
@@ -315,7 +321,7 @@ func (r *electedMaster) keepsElectable(current, next []election.Replica) bool {
 	if r.shortSince.IsZero() {
 		r.shortSince = r.Clock.Now()
 	}
-	lagging := slices.DeleteFunc(slices.Clone(current), func(replica election.Replica) bool { return slices.Contains(next, replica) })
+	lagging := without(current, next)
 	r.mu.Lock()
 	unfit := slices.ContainsFunc(lagging, func(replica election.Replica) bool { return r.set.lostData(replica, r.progressOf(replica)) })
 	r.mu.Unlock()
@@ -331,7 +337,7 @@ func (r *electedMaster) checkReplicas(current []election.Replica, target int64) 
 		}
 	}
 	r.mu.Lock()
-	next, lagging := r.set.check(current, connected, target, r.progressOf)
+	next, lagging := r.set.check(current, r.admissibleSlaves(current, connected), target, r.progressOf)
 	stalled = r.set.masterStalled()
 	r.mu.Unlock()
 	if lagging {
@@ -341,7 +347,7 @@ func (r *electedMaster) checkReplicas(current []election.Replica, target int64) 
 }
 
 // alterSyncStateSet commits the members and the confirm offset. After a failure the next check tries again.
-func (r *electedMaster) alterSyncStateSet(state election.State, next []election.Replica) (failed bool) {
+func (r *electedMaster) alterSyncStateSet(state election.State, next []election.Replica, change func(election.State) error) (failed bool) {
 	r.mu.Lock()
 	ready, confirmOffset := r.set.propose(state.InSync, next, r.progressOf), r.set.confirmOffset
 	r.mu.Unlock()
@@ -349,7 +355,7 @@ func (r *electedMaster) alterSyncStateSet(state election.State, next []election.
 		return false
 	}
 	state.InSync, state.Safe = next, max(state.Safe, confirmOffset)
-	if err := r.epoch.voter.Change(state); err != nil {
+	if err := change(state); err != nil {
 		if r.lastFailure != err.Error() {
 			r.Log.Warn().Err(err).Msg("the master failed to commit a change of the SyncStateSet; retrying")
 		}
@@ -367,6 +373,7 @@ func (r *electedMaster) setCommitted(members []election.Replica) (confirmOffset 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.set.commit(members)
+	r.slow.commit(members)
 	return r.set.confirmOffset
 }
 

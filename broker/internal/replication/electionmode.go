@@ -8,6 +8,7 @@ package replication
 import (
 	"time"
 
+	"rocketd/broker/election"
 	"rocketd/broker/ha"
 	"rocketd/internal/base/run"
 	"rocketd/store"
@@ -48,6 +49,8 @@ type masterRules interface {
 	// keepsLagging is for a master that has had fewer than minInSync replicas for the given time. It reports whether the
 	// lagging slaves must stay in the SyncStateSet, because they may have to take over.
 	keepsLagging(lagging []int64, elapsed time.Duration) bool
+	// changeExactly is Voter.Change, but never commits a smaller SyncStateSet instead.
+	changeExactly(next election.State) error
 	// onConfirm is called when the confirm offset has grown, with the messages that it has passed.
 	onConfirm(confirmOffset int64, confirmed []store.Arrival)
 }

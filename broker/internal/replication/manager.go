@@ -22,6 +22,7 @@ import (
 	"rocketd/broker/ha"
 	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/link"
@@ -191,7 +192,7 @@ func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 		m.slave = newSlave(n)
 		m.Role = m.slave
 	case epoch != nil:
-		m.Role = &electedMaster{node: n}
+		m.Role = &electedMaster{node: n, slowFound: notify.NewSignal()}
 		n.Pending.Strict()
 	default:
 		m.Role = staticMaster{staticRole{n}}

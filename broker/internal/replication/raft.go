@@ -43,6 +43,8 @@ func (r *raftMode) mayJoin(s *ha.Replica) bool       { return !r.epoch.lacksVote
 func (r *raftMode) onConfirm(int64, []store.Arrival) {}
 func (r *raftMode) followsJava() bool                { return false }
 
+func (r *raftMode) changeExactly(next election.State) error { return r.epoch.voter.Change(next) }
+
 // keepsLagging reports whether the other Brokers are enough to serve without this master. It is false once another slave
 // has caught up with the commit log, because that one can join only while the confirm offset advances.
 func (r *raftMode) keepsLagging(lagging []int64, elapsed time.Duration) bool {

@@ -140,6 +140,7 @@ func (m *Manager) handOver(ctx context.Context) {
 		return
 	}
 	m.handover.once(func() {
+		m.readmitSlowSlaves(context.WithoutCancel(ctx))
 		if version, _, _ := m.versions.current(); len(m.connectedWithout(version+1)) > 0 { // otherwise no slave can confirm the handover
 			m.pauseAndPublish(context.WithoutCancel(ctx))
 		}
@@ -185,6 +186,7 @@ func (m *Manager) StepDown(ctx context.Context) bool {
 	if m.Deposed() {
 		return true
 	}
+	m.readmitSlowSlaves(ctx)
 	if state, _, _ := m.epoch.voter.Look(); len(state.InSync) < 2 {
 		return false
 	}

@@ -46,7 +46,7 @@ func (m *Manager) Status() protocol.HAStatus {
 	for _, r := range slaves {
 		conn := protocol.HAConnection{
 			Addr: r.Addr, SlaveAckOffset: r.Has, Diff: end - r.Has, InSync: m.isInSync(&r, end),
-			TransferredByteInSecond: r.BytesPerSecond, TransferFromWhere: r.Next,
+			TransferredByteInSecond: r.BytesPerSecond, TransferFromWhere: r.Next, Slow: m.slownessOf(r.Who.Broker),
 		}
 		if conn.InSync {
 			status.InSyncSlaveNums++

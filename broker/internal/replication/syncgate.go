@@ -147,6 +147,7 @@ func (s *slave) checkInSync(ctx context.Context) error {
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, syncCheckTimeout)
 	defer cancel()
+	wasMember := s.isMember() // the master may evict this slave as slow after its response
 	var status protocol.HAStatus
 	if err := s.callJSON(ctx, addr, request(protocol.GetBrokerHAStatus), &status); err != nil {
 		return unknownError{fmt.Errorf("the master %s does not report its slaves: %w", addr, err)}
@@ -167,7 +168,11 @@ func (s *slave) checkInSync(ctx context.Context) error {
 		if c, ok := s.epoch.mode.(*ControllerMode); ok && c.config.Learner {
 			return nil
 		}
-		if state, _, _ := s.epoch.voter.Look(); !slices.Contains(brokerIDs(state.InSync), s.epoch.self.Broker) {
+		evicted := func(c protocol.HAConnection) bool { return isEvicted(c.Slow) && c.Slow.BrokerID == s.epoch.self.Broker }
+		if slices.ContainsFunc(status.HAConnectionInfo, evicted) {
+			return nil // it has just caught up, and the master readmits it when another replica stops
+		}
+		if !wasMember && !s.isMember() {
 			s.epoch.mode.roleChanged() // a controller's record is otherwise polled only every few seconds
 			return errors.New("this slave is not in the SyncStateSet")
 		}
@@ -176,10 +181,19 @@ func (s *slave) checkInSync(ctx context.Context) error {
 	if i := slices.IndexFunc(conns, func(c protocol.HAConnection) bool { return strings.TrimPrefix(c.Addr, "/") == own }); i >= 0 {
 		conns = conns[i : i+1] // behind NAT no address matches, and all slaves must be in sync
 	}
-	if len(conns) == 0 || slices.ContainsFunc(conns, func(c protocol.HAConnection) bool { return !c.InSync }) {
+	if len(conns) == 0 || slices.ContainsFunc(conns, func(c protocol.HAConnection) bool { return !c.InSync && !isEvicted(c.Slow) }) {
 		return errors.New("the master does not count this slave as in sync yet")
 	}
 	return nil
+}
+
+// isMember reports whether this slave knows that it is in the SyncStateSet.
+func (s *slave) isMember() bool {
+	if s.epoch == nil {
+		return false
+	}
+	state, _, _ := s.epoch.voter.Look()
+	return slices.Contains(brokerIDs(state.InSync), s.epoch.self.Broker)
 }
 
 // isMasterless reports whether the NameServers respond, and know no master of this replica group.

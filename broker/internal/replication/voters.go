@@ -69,19 +69,20 @@ func (m *Manager) GetVoters(_ context.Context, c *remoting.Call, _ *protocol.Emp
 	voters := v.DescribeVoters()
 	for i, member := range voters.Members {
 		if id, _ := strconv.ParseInt(member.ID, 10, 64); id != 0 { // the voter with id 0 is a NameServer
-			voters.Members[i].InSync = new(slices.Contains(brokerIDs(state.InSync), id))
+			voters.Members[i].InSync = new(slices.Contains(brokerIDs(state.InSync), id) || isEvicted(m.slownessOf(id)))
 		}
 	}
 	return nil, c.SetJSONBody(voters)
 }
 
 // UpdateVoters handles UPDATE_VOTERS.
-func (m *Manager) UpdateVoters(_ context.Context, c *remoting.Call, h *protocol.UpdateVotersHeader) (*protocol.Empty, error) {
+func (m *Manager) UpdateVoters(ctx context.Context, c *remoting.Call, h *protocol.UpdateVotersHeader) (*protocol.Empty, error) {
 	v, _, err := m.leadingVoter(c)
 	if err != nil {
 		return nil, err
 	}
 	if id, err := strconv.ParseInt(h.Remove, 10, 64); err == nil && h.Add == "" {
+		m.readmitSlowSlaves(ctx)
 		return nil, v.RemoveVoter(id, func() error { return m.checkRemoval(id) })
 	}
 	if added, ok := election.ParseVoter(h.Add); ok && h.Remove == "" {

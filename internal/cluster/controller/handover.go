@@ -20,7 +20,7 @@ import (
 // handoverTimeout leaves time for the election within the 3 s for which admin tools wait.
 const handoverTimeout = 1500 * time.Millisecond
 
-// prepareHandover does nothing unless the election will replace a live master. It fails if the candidate cannot take over.
+// prepareHandover does nothing unless the election may replace a live master. It fails if the candidate cannot take over.
 // The master resumes by itself if no election follows.
 func (s *Server) prepareHandover(ctx context.Context, c *remoting.Call, h *protocol.ElectMasterHeader) error {
 	if _, fromMaster := c.Request().Field(rpc.ExtHandover); fromMaster || !h.DesignateElect || s.machine.leading() == nil {
@@ -28,9 +28,17 @@ func (s *Server) prepareHandover(ctx context.Context, c *remoting.Call, h *proto
 	}
 	g := s.machine.state.Load().group(h.BrokerName)
 	live := s.live.of(g, s.clock.Now())
-	if !live[g.Master].alive || h.BrokerID == g.Master || !g.has(h.BrokerID) || g.candidate(live, h.BrokerID, false) == 0 {
+	if !live[g.Master].alive || h.BrokerID == g.Master || !g.has(h.BrokerID) || !live[h.BrokerID].alive {
 		return nil
 	}
+	inSync := g.candidate(live, h.BrokerID, false) != 0
+	if err := s.requestHandover(ctx, g, live, h); inSync {
+		return err
+	}
+	return nil // the master has readmitted the candidate if that was only slow. The election decides
+}
+
+func (s *Server) requestHandover(ctx context.Context, g *group, live sessions, h *protocol.ElectMasterHeader) error {
 	if live[h.BrokerID].rocketd {
 		if err := s.checkCandidate(ctx, g, h); err != nil {
 			return err

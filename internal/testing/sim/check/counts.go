@@ -32,13 +32,15 @@ const (
 
 	// ReadySync counts the restarted replicas whose commit log was read when /readyz?sync succeeded. Package cluster does that.
 	ReadySync = "ready-sync"
+	// SlowSlave counts the slow slaves that were not allowed to delay sends. Package cluster measures that.
+	SlowSlave = "slow-slave"
 )
 
 // minimums is how often each check must apply in a sweep of at least the regression plans and 25 seeds.
 var minimums = map[string]int{
 	checkedSend: 5000, checkedDelivery: 1000, checkedFailover: 10, checkedActing: 5,
 	checkedLoss: 10000, checkedRecall: 200, checkedCommit: 500, checkedAck: 500, checkedOrder: 100, checkedLock: 10, checkedReset: 10,
-	checkedMetadata: 20, checkedArchive: 10, checkedReplicated: 50, checkedDrain: 3, ReadySync: 5,
+	checkedMetadata: 20, checkedArchive: 10, checkedReplicated: 50, checkedDrain: 3, ReadySync: 5, SlowSlave: 5,
 }
 
 // Counts are the totals of one or more histories.

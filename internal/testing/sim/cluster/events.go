@@ -48,6 +48,7 @@ var logEvents = []struct {
 	{"transaction-recovery", "recovered transaction commits"},
 	{"retention", "commit log file deleted by retention"},
 	{"archive-upload", "stored an archive object"},
+	{"slow-slave-eviction", "removed a slow slave from the SyncStateSet"},
 	{"resignation", "this master cannot store messages and resigns"},
 	{"raft-restart", "Raft failed on this voter"},
 	{"broker-restart", "restarting the Broker within this process"},
@@ -88,6 +89,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 		case plan.Elected:
 			c.elected(h, line)
 		case plan.InSyncChanged:
+			h.group.setChanges++
 			c.checkSyncStateSet(h, line)
 		case eventDiscard:
 			if d := (history.Discard{}); h.group != nil && json.Unmarshal(line, &d) == nil {

@@ -75,12 +75,14 @@ func (f *fault) crashLoop() {
 	}
 }
 
-func (f *fault) pause() {
-	defer f.host.record(history.Pause, "")()
-	p := f.host.process
+func (f *fault) pause() { f.host.pauseFor(f.duration) }
+
+func (h *host) pauseFor(d time.Duration) {
+	defer h.record(history.Pause, "")()
+	p := h.process
 	p.pauses++
 	p.Pause()
-	f.sleep(f.duration)
+	h.c.sleep(d)
 	if p.pauses--; p.pauses == 0 {
 		p.Resume()
 	}

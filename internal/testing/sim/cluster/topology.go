@@ -46,6 +46,7 @@ type group struct {
 	epochs     map[int64]*host // the master of each epoch
 	replicated int64           // a commit log offset that all replicas had at the last check
 	expiredTo  int64           // days of idleness have passed since the records before this offset were stored
+	setChanges int             // how often a master has changed the SyncStateSet
 	// mayDiverge says that the master may lack messages that a slave has and cannot truncate.
 	mayDiverge bool
 	// acknowledged is the message of the latest successful send.

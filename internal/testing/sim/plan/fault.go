@@ -69,10 +69,13 @@ const (
 	ReplaceVoter Kind = "replace-voter" // a voter or controller is removed and added online, while others crash
 	RestartAll   Kind = "restart-all"   // a rolling restart, which waits for /readyz?sync of each server
 	Drain        Kind = "drain"         // drainBroker empties a replica group, whose master may crash meanwhile, and is undone
+	SlowSlave    Kind = "slow-slave"    // a slave's fsyncs are slow. Then the target fails; if it is no Broker, the slow slave is elected
+	PausingSlave Kind = "pausing-slave" // the same with a slave that pauses periodically
 	LoseHost     Kind = "lose-host"     // a Broker never returns; only as the last fault
 )
 
-var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, ReplaceVoter, RestartAll, Drain, LoseHost}
+var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, ReplaceVoter, RestartAll, Drain,
+	SlowSlave, PausingSlave, LoseHost}
 
 // Kinds are all kinds.
 var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, SaveCrash, LagCrash, FailoverLoop, RejoinCut,
@@ -99,7 +102,7 @@ func (k Kind) appliesTo(p Plan) bool {
 		return p.Mode.FailsOver() && max(p.Replicas, p.Controllers) > 2
 	case ReplaceVoter:
 		return p.Mode == history.Elected || p.Mode == history.Controller && p.Controllers > 2
-	case LoseHost:
+	case LoseHost, SlowSlave, PausingSlave:
 		return p.Mode.FailsOver() && p.Replicas > 2
 	case Drain:
 		return p.canDrain()

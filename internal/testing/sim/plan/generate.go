@@ -127,6 +127,9 @@ func (p *Plan) chooseKeys(r *rand.Rand) {
 	if !p.Mode.FailsOver() {
 		set("strictConfirmOffset", false, false, true)
 	}
+	if p.Mode == history.Controller {
+		set("allAckInSyncStateSet", false, false, true)
+	}
 }
 
 func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {

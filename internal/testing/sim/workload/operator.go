@@ -71,6 +71,9 @@ func (c *Clients) ElectMaster(broker string, id int) (err error) {
 	return err
 }
 
+// SendProbe reports whether the Broker at addr has stored a message as master.
+func (c *Clients) SendProbe(addr string) bool { return c.operator.sendProbe(addr, 1).ok() }
+
 // CommitLogEnd returns the max offset of a Broker's commit log.
 func (c *Clients) CommitLogEnd(addr string) (int64, error) {
 	var info protocol.KVTable

@@ -77,7 +77,6 @@ allowUnsafe; and variable, the name and value of an item of env, which scripts/c
 {{/* By key: a pattern of the dangerous values, and their consequence. */}}
 {{- define "rocketd.dangers" -}}
 enableelectuncleanmaster: ["^true", "allows the election of a replica that lacks acknowledged messages"]
-allackinsyncstateset: ["^true", "lets sends succeed with only minInSyncReplicas replicas, so a lost volume can lose messages"]
 filereservedtime: ["^(-|0+($|\\D))", "lets messages expire at once, whether or not they are consumed"]
 timerprecisionms: [".", "must not change while scheduled messages are waiting, or the Broker does not start"]
 authenticationdryrun: ["^true", "serves clients without valid credentials"]
