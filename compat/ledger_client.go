@@ -39,7 +39,11 @@ var clientLedger = []Entry{
 	{"send-properties", "send", Deliberate, "Message properties with the same name are all stored, in the client's order. Apache RocketMQ keeps the last value of each name, in hash map order.", "Correct clients cannot notice, because they keep properties in a map.", nil},
 	{"host-flags", "send", Deliberate, "A message's IPv6 host flags are derived from its actual hosts. Apache RocketMQ also copies the client's flags, and can then write a record with inconsistent lengths.", "Every stored record must be readable.", nil},
 	{"uniq-key-form", "send", Deliberate, "A UNIQ_KEY that the Broker generates has 32 characters on IPv4.", "Clients accept both lengths.", nil},
-	{"sync-sendback", "send", Deliberate, "A message that a consumer sends back, or sends to its retry topic, is on disk before the response, even with ASYNC_FLUSH. Apache RocketMQ does not wait for the flush.", "An acknowledged message must not be lost.", nil},
+	{"sync-sendback", "send", Deliberate,
+		"A message that a consumer sends back, or sends to its retry topic, is on disk before the response, even with ASYNC_FLUSH. Apache " +
+			"RocketMQ does not wait for the flush. A send to a retry topic waits at least 20 s for synchronous slaves, because consumers ignore " +
+			"FLUSH_SLAVE_TIMEOUT.",
+		"An acknowledged message must not be lost.", nil},
 	{"filter-errors", "filter", Deliberate, "An invalid SQL92 expression is rejected with the position and the reason, where Apache RocketMQ returns its parser's exception. Expressions can be nested at most 1000 levels deep.", "The error says what to correct.", nil},
 	{"queue-units", "query", Deliberate, "QUERY_CONSUME_QUEUE continues into the consume queue's next file, and stops after 10,000 entries or 8 MiB of extension data; Apache RocketMQ stops at the end of the file. With enableConsumeQueueExt=false it shows existing extension data, which Apache RocketMQ reports as lost.", "The response is bounded and does not depend on the file size.", nil},
 	{"filter-bits", "filter", Deliberate, "A Broker with expectConsumerNumUseFilter above 27,000 does not start. Apache RocketMQ starts.", "The filter bitmap might not fit into a consume queue extension entry.", nil},

@@ -43,14 +43,19 @@ var replicationLedger = []Entry{
 	{"ha-durable", "replication", Deliberate, "With SYNC_FLUSH, a master replicates only data that it has flushed. Apache RocketMQ replicates it before the flush.", "After a power loss, the master never has less than its slave, so replication resumes without intervention.", nil},
 	{"slave-admin-changes", "replication", Deliberate, "A slave forwards changes of topics, consumer groups and request modes to its master, and rejects them while the master is down. In Apache RocketMQ it applies them to its own metadata.", "The master's metadata would replace a change that was reported as successful.", nil},
 	{"slave-start-offset", "replication", Deliberate, "A slave with slaveReadEnable=false that has no connection to its master rejects the offset query of a Java, C++ or Go consumer, which then waits for the master. With enableSlaveActingMaster it serves the query, unless it is a former master that rejects pulls. Apache RocketMQ returns the slave's offset.", "If the slave has missed the deletion and recreation of the topic, the consumer would skip messages.", nil},
-	{"slave-relay", "replication", Deliberate, "With an elected master, a slave relays the requests of producers and consumers to the master and registers its idle clients there. Requests wait up to 2 s during a failover. For 35 s after its start, a master serves a Java client's pulls of a tag subscription before the first heartbeat. Apache RocketMQ rejects these requests.", "Clients would fail or stall until their next route refresh or heartbeat, for up to 30 s.", nil},
+	{"slave-relay", "replication", Deliberate,
+		"With an elected master, a slave relays the requests of producers and consumers to the master and registers its idle clients there. " +
+			"Requests wait up to 2 s during a failover. For 35 s after its start, a master serves a Java client's pulls of a tag subscription before " +
+			"the first heartbeat. Apache RocketMQ rejects these requests. In its first minute, a slave that is not in sync rejects lookups of queue " +
+			"offsets; Apache RocketMQ returns outdated ones.",
+		"Clients would fail or stall until their next route refresh or heartbeat, for up to 30 s.", nil},
 	{"ha-deletions", "replication", Deliberate,
 		"A fixed master applies the deletion of a topic or group, but returns FLUSH_SLAVE_TIMEOUT unless every rocketd slave of its last 10 minutes " +
 			"confirms it. Apache RocketMQ waits for no slave.",
 		"A promotion would undo the deletion, and the old offsets would skip the messages of a recreated topic.", nil},
 	{"ha-acting-forwards", "replication", Deliberate,
 		"A master flushes each message that a rocketd acting master forwards, and waits up to 20 s for a connected slave, in every mode. " +
-			"Apache RocketMQ treats it as an ordinary send.",
+			"A synchronous master then fails the request. Apache RocketMQ treats it as an ordinary send.",
 		"The acting master drops its copy, so a power loss would lose a message of any age.", nil},
 	{"ha-start-offsets", "replication", Deliberate,
 		"A fixed master with slaves writes the start offsets of new consumer groups to the system topic rmq_sys_START_OFFSETS, and clients cannot " +
@@ -58,7 +63,11 @@ var replicationLedger = []Entry{
 		"A promoted slave would start such a group after messages that it has not received.", nil},
 	{"ha-acting-recall", "replication", Deliberate, "With enableSlaveActingMaster, a recall waits for a slave even on an ASYNC_MASTER, and can return FLUSH_SLAVE_TIMEOUT. Apache RocketMQ responds immediately.", "An acting master that lacks the recall delivers the message.", nil},
 	{"ha-former-master", "replication", Deliberate, "A fixed master that restarts as a slave rejects pulls and pops until it has connected to the new master. Apache RocketMQ serves them.", "Consumers would read messages that the new master lacks, and skip its messages at the same offsets.", nil},
-	{"ha-regain", "replication", Deliberate, "After a power loss, a master first recovers its unflushed messages from its slave. A synchronous master with ASYNC_FLUSH waits for a known slave without a time limit, unless inSyncReplicas=1. Apache RocketMQ continues without them, and the two commit logs diverge.", "An acknowledged message must not be lost.", nil},
+	{"ha-regain", "replication", Deliberate,
+		"After a power loss, a master first recovers its unflushed messages from its slave, and a promoted slave those that another slave has. A " +
+			"synchronous master with ASYNC_FLUSH waits for a known slave without a time limit, unless inSyncReplicas=1. Apache RocketMQ continues " +
+			"without them, and the two commit logs diverge.",
+		"An acknowledged message must not be lost.", nil},
 	{"ha-tables", "replication", Deliberate,
 		"A slave replicates admin changes immediately, including a group's forbidden topics, and offsets every 3 s. It passes offsets " +
 			"committed during an outage to the returning master (docs/reference/replication.md#metadata). Apache RocketMQ replicates once a " +
@@ -67,7 +76,7 @@ var replicationLedger = []Entry{
 	{"ha-lost-metadata", "replication", Deliberate, "A master that has lost a metadata file restores it from a slave, and its slaves stop replicating metadata until then. In Apache RocketMQ the master starts with an empty table, and its slaves replicate that.", "Topics, groups, offsets and users survive the loss of a file.", nil},
 	{"controller-mode-acks", "replication", Deliberate, "With enableControllerMode a send is acknowledged when all in-sync replicas have it on disk, whatever allAckInSyncStateSet and flushDiskType are. By default Apache RocketMQ waits for no slave. A slave leaves the SyncStateSet after lagging for 2 s; haMaxTimeSlaveNotCatchup and checkSyncStateSetPeriod have no effect. While no controller confirms that, sends are rejected.", "A failover must not lose an acknowledged message, and sends wait for a lagging slave until it has left.", nil},
 	{"slow-slave", "replication", Deliberate,
-		"Unless allAckInSyncStateSet=true, an elected master removes a slow slave from the SyncStateSet while a majority remains " +
+		"Unless allAckInSyncStateSet=true, an elected master that needs two or more replicas removes a slow slave from the SyncStateSet " +
 			"(docs/reference/replication.md#slow-slaves). Apache RocketMQ keeps it electable, but does not wait for it.",
 		"Every electable replica must have all acknowledged messages, and one slow replica must not delay all sends.", nil},
 	{"controller-mode-partition", "replication", Deliberate, "A master that is partitioned from its slaves does not shrink the SyncStateSet below minInSyncReplicas while that many slaves reach the controller. It hands over to one of them after controllerHeartBeatTimeoutMills.", "In Apache RocketMQ the master rejects sends until the partition ends, and no slave can be elected.", nil},

@@ -39,7 +39,8 @@ func (r *electedMaster) awaitCheck(ctx context.Context) bool {
 
 // excludedSlaves returns the slaves that should be out of the SyncStateSet because they are slow. It requires mu.
 func (r *electedMaster) excludedSlaves(members []election.Replica) []election.Replica {
-	if r.Settings().AllAck {
+	// Where one replica may acknowledge alone, an eviction and a single failure would leave messages on one disk.
+	if r.Settings().AllAck || r.epoch.mode.minInSync() < 2 {
 		return nil
 	}
 	return r.slow.excluded(r.Clock.Now(), r.epoch.mode.minInSync(), func(slave election.Replica) bool {

@@ -48,6 +48,7 @@ type slavePace struct {
 
 	lateRounds int // consecutive
 	lateSince  time.Time
+	lastLate   time.Time
 	pauses     int
 	lastPause  time.Time
 
@@ -63,6 +64,10 @@ func (p *slavePace) update(now time.Time, tolerance time.Duration) (slow bool) {
 	done := 0
 	for _, round := range p.pending {
 		if now.Sub(round.at) > tolerance {
+			if round.at.Sub(p.lastLate) > probation/2 { // the next send would come after the readmission
+				p.lateRounds = 0
+			}
+			p.lastLate = round.at
 			if p.lateRounds++; p.lateRounds == 1 {
 				p.lateSince = round.at
 			}

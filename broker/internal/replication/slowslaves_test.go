@@ -33,21 +33,22 @@ type pacedGroup struct {
 	has      map[election.Replica]int64
 	sentMs   []int
 	nowMs    int
+	gapMs    int  // between two sends
 	oneByOne bool // the producer waits until three has its message
 }
 
 func newPacedGroup(master, second, third ackTime) *pacedGroup {
-	g := &pacedGroup{acks: map[election.Replica]ackTime{one: master, two: second, three: third}, has: map[election.Replica]int64{}}
+	g := &pacedGroup{acks: map[election.Replica]ackTime{one: master, two: second, three: third}, has: map[election.Replica]int64{}, gapMs: 5}
 	g.track(g.now(), setOf(one, two, three), setOf(two, three))
 	return g
 }
 
 func (g *pacedGroup) now() time.Time { return time.UnixMilli(int64(g.nowMs)) }
 
-// sendUntil sends 200 messages a second, and returns the slaves that are then excluded.
+// sendUntil sends a message every gapMs, and returns the slaves that are then excluded.
 func (g *pacedGroup) sendUntil(ms int) []election.Replica {
 	for ; g.nowMs < ms; g.nowMs++ {
-		if g.nowMs%5 == 0 && (!g.oneByOne || int(g.has[three]) == len(g.sentMs)) {
+		if g.nowMs%g.gapMs == 0 && (!g.oneByOne || int(g.has[three]) == len(g.sentMs)) {
 			g.sentMs = append(g.sentMs, g.nowMs)
 		}
 		for r, ack := range g.acks {
@@ -110,4 +111,10 @@ func TestADisconnectOfEitherSlaveEndsTheProbation(t *testing.T) {
 		g.track(g.now(), setOf(one, two), setOf(connected))
 		require.Empty(t, g.sendUntil(1001))
 	}
+}
+
+func TestRareSendsExcludeNoSlave(t *testing.T) {
+	g := newPacedGroup(takes(2), takes(2), takes(70))
+	g.gapMs = 6000
+	require.Empty(t, g.sendUntil(121_000))
 }

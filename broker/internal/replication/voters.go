@@ -69,7 +69,9 @@ func (m *Manager) GetVoters(_ context.Context, c *remoting.Call, _ *protocol.Emp
 	voters := v.DescribeVoters()
 	for i, member := range voters.Members {
 		if id, _ := strconv.ParseInt(member.ID, 10, 64); id != 0 { // the voter with id 0 is a NameServer
-			voters.Members[i].InSync = new(slices.Contains(brokerIDs(state.InSync), id) || isEvicted(m.slownessOf(id)))
+			slow := m.slownessOf(id)
+			keepsUp := isEvicted(slow) && slow.DelayMs <= catchUpWait.Milliseconds()
+			voters.Members[i].InSync = new(keepsUp || slices.Contains(brokerIDs(state.InSync), id))
 		}
 	}
 	return nil, c.SetJSONBody(voters)

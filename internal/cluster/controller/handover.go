@@ -31,6 +31,11 @@ func (s *Server) prepareHandover(ctx context.Context, c *remoting.Call, h *proto
 	if !live[g.Master].alive || h.BrokerID == g.Master || !g.has(h.BrokerID) || !live[h.BrokerID].alive {
 		return nil
 	}
+	if live[h.BrokerID].rocketd {
+		if err := s.checkCandidate(ctx, g, h); err != nil {
+			return err
+		}
+	}
 	inSync := g.candidate(live, h.BrokerID, false) != 0
 	if err := s.requestHandover(ctx, g, live, h); inSync {
 		return err
@@ -39,11 +44,6 @@ func (s *Server) prepareHandover(ctx context.Context, c *remoting.Call, h *proto
 }
 
 func (s *Server) requestHandover(ctx context.Context, g *group, live sessions, h *protocol.ElectMasterHeader) error {
-	if live[h.BrokerID].rocketd {
-		if err := s.checkCandidate(ctx, g, h); err != nil {
-			return err
-		}
-	}
 	if !live[g.Master].rocketd {
 		return nil
 	}

@@ -65,7 +65,7 @@ func (f *fault) withSlowSlave(slowDown func(*host) (heal func())) {
 	if len(g.epochs) != epochs { // a preferred leader has taken over
 		return
 	}
-	if cfg, err := f.brokerConfig(g.master); err == nil && !cfg.AllAckInSyncStateSet {
+	if f.evictsSlowSlaves() {
 		if f.result.Counts.Checks[check.SlowSlave]++; slowed > 2*healthy+5*time.Millisecond {
 			f.violate(slowSends, "while %s is slow, a tenth of the sends take %v or more, instead of %v", slow.name, slowed, healthy)
 		}
@@ -84,6 +84,14 @@ func (f *fault) withSlowSlave(slowDown func(*host) (heal func())) {
 	default:
 		f.failBesideSlowSlave(fast)
 	}
+}
+
+func (f *fault) evictsSlowSlaves() bool {
+	cfg, err := f.brokerConfig(f.group.master)
+	if err != nil || cfg.AllAckInSyncStateSet {
+		return false
+	}
+	return f.plan.Mode == history.DLedger || cfg.InSyncReplicas > 1 || (f.plan.Mode == history.Controller && cfg.MinInSyncReplicas > 1)
 }
 
 // sendLatency sends at a fixed rate for d, and returns the 90th percentile of the latencies. A failed send counts as d.
