@@ -93,6 +93,12 @@ func (l *lastBacklogs) merge(current []backlog) []backlog {
 	return current
 }
 
+// isReadable is false for a queue that clients no longer list, because readQueueNums was reduced.
+func (c *count) isReadable(name string, queueID int32) bool {
+	topic, ok := c.Topics.Get(name)
+	return ok && queueID < topic.ReadQueueNums
+}
+
 // broadcasters counts the unfinished messages of each group's slowest member.
 func (c *count) broadcasters(ctx context.Context) {
 	slowest := map[diagnostics.Remaining]int64{}
@@ -122,9 +128,10 @@ func (c *count) queryMembers(ctx context.Context) (backlogs []backlog) {
 		if !connected {
 			continue
 		}
+		pushes := members.ConsumeType() == protocol.ConsumePassively
 		for _, client := range members.Channels() {
 			queries.Go(func() error {
-				b := queryMember(ctx, group, client, queues)
+				b := queryMember(ctx, group, client, queues, pushes)
 				mu.Lock()
 				defer mu.Unlock()
 				backlogs = append(backlogs, b)
@@ -136,8 +143,9 @@ func (c *count) queryMembers(ctx context.Context) (backlogs []backlog) {
 	return backlogs
 }
 
-// queryMember counts all messages as unfinished if the client does not respond, or has not started to read a queue.
-func queryMember(ctx context.Context, group string, client session.Client, queues []pulledQueue) backlog {
+// queryMember counts all messages as unfinished if a push consumer does not respond, or has not started to read a queue.
+// Of a pull consumer it counts only the buffer, because the application need not commit.
+func queryMember(ctx context.Context, group string, client session.Client, queues []pulledQueue, pushes bool) backlog {
 	header := &protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: client.ClientID}
 	resp, err := rpc.Check(client.Peer.Call(ctx, protocol.NewRequest(protocol.GetConsumerRunningInfo, header)))
 	var info runningInfo
@@ -148,7 +156,11 @@ func queryMember(ctx context.Context, group string, client session.Client, queue
 		if !reads && len(info.SubscriptionSet) > 0 && !slices.Contains(info.SubscriptionSet, subscription{q.Topic}) {
 			continue
 		}
-		if n := max(q.end-max(held.CommitOffset, q.first), held.CachedMsgCount+held.TransactionMsgCount); n > 0 {
+		n := held.CachedMsgCount + held.TransactionMsgCount
+		if pushes {
+			n = max(n, q.end-max(held.CommitOffset, q.first))
+		}
+		if n > 0 {
 			b.unfinished[q] = n
 		}
 	}

@@ -301,7 +301,7 @@ func (c *count) unconsumed(shown, topic string, id int32, first, end int64) {
 		original := c.OriginalTopic(shown, group)
 		offset, broadcasting := c.offset(group, topic, id)
 		c.add(kind, original, group, end-max(offset, first))
-		if broadcasting && first < end && offset >= end {
+		if broadcasting && first < end && offset >= end && c.isReadable(topic, id) {
 			queue := protocol.MessageQueue{BrokerName: c.BrokerName, Topic: topic, QueueID: id}
 			c.pulled[group] = append(c.pulled[group], pulledQueue{queue, original, first, end})
 		}

@@ -44,15 +44,28 @@ func (t *Tracker) takeMemberReset(r queueReader, peerID uint64, h *protocol.Pull
 		t.loss.endReplay(r)
 	}
 	arrived := h.QueueOffset == offset && (notified || offset == 0) // at 0, the client has no buffer to discard
-	if !arrived && !t.isPullConsumer(h) {
+	if !arrived && !t.isPullConsumer(h) && !t.sharesClientID(r, h) {
 		return offset, t.moveMember(r, peerID, h.QueueOffset, offset)
 	}
 	t.deps.Offsets.FinishReset(r.reader, r.topic, r.queueID, offset)
 	t.moves.remove(r)
 	if !arrived {
-		return offset, protocol.PullOffsetMoved // only once, because the application chooses its offsets
+		return offset, protocol.PullOffsetMoved // only once: the application chooses its offsets, or the processes cannot be told apart
 	}
 	return t.resumeReplay(r, peerID, h)
+}
+
+// sharesClientID reports whether several connections have a member's client id, as old clients on one host do.
+func (t *Tracker) sharesClientID(r queueReader, h *protocol.PullHeader) bool {
+	connections := 0
+	if group, ok := t.deps.Consumers.Group(h.ConsumerGroup); ok {
+		for _, client := range group.Channels() {
+			if readerName(h.ConsumerGroup, client.ClientID) == r.reader {
+				connections++
+			}
+		}
+	}
+	return connections > 1
 }
 
 // pendingMemberReset returns the offset of a member's own reset, else of its group's, else of its rewind.
@@ -89,7 +102,7 @@ func (t *Tracker) moveMember(r queueReader, peerID uint64, from, to int64) int32
 	if t.loss.endReplay(r); !sent {
 		return protocol.PullOffsetMoved
 	}
-	if to < from {
+	if to < from && t.loss.hasRoomForReset(r) {
 		t.loss.beginReplay(r, to, from)
 	}
 	return protocol.PullRetryImmediately

@@ -308,6 +308,7 @@ func TestABroadcastConsumerThatReloadsItsOldOffsetIsMovedAgain(t *testing.T) {
 			data := protocol.ConsumerData{ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting}
 			tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
 			require.Equal(t, []string{"retry 0", "served", "served"}, tracker.pullAt(2, 4, 0, 4), "it has restarted at its stored offset")
+			require.Equal(t, []string{"served"}, tracker.pullAt(1, 3), "two processes with one client id do not rewind each other")
 		})
 	}
 }
@@ -326,4 +327,14 @@ func TestAResetReachesEveryOfflineBroadcastConsumer(t *testing.T) {
 			require.Equal(t, []string{"moved 1", "served", "served"}, tracker.pullAt(id, 5, 1, 5))
 		}
 	}
+}
+
+func TestBroadcastConsumersWithOneClientIDAreMovedOnlyOnce(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	tracker.join(1, protocol.Broadcasting)
+	data := protocol.ConsumerData{ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting}
+	tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
+	tracker.Reset("G", "T", map[int32]int64{0: 1})
+	require.Equal(t, []string{"moved 1"}, tracker.pullAt(1, 4))
+	require.Equal(t, []string{"served"}, tracker.pullAt(2, 4))
 }

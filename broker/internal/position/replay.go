@@ -8,6 +8,7 @@
 package position
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 // processingTime is how long a consumer must stay connected after a pull until those messages count as processed.
 const processingTime = 2 * time.Minute
 
+const maxEarlierPeers = 16
+
 // replay is a range of reused offsets that a consumer may have stored without having processed the new messages.
 type replay struct {
 	from, to int64
@@ -25,6 +28,7 @@ type replay struct {
 	peerID   uint64    // the connection over which the consumer is reading the range
 	pulled   int64     // its offset at pulledAt, which becomes from after processingTime
 	pulledAt time.Time // zero if there is no such connection
+	earlier  []uint64  // the connections before peerID; one that still pulls belongs to another process with the same client id
 }
 
 // group returns the key of a broadcast consumer's group.
@@ -57,6 +61,14 @@ func (l *loss) hasReplays() bool {
 	return false
 }
 
+// hasRoomForReset keeps the replays of resets from using up the entries that a loss of messages needs.
+func (l *loss) hasRoomForReset(r queueReader) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, known := l.seen[r]
+	return known || len(l.seen) < maxLossReaders/4
+}
+
 // beginReplay records that r must read a range again, and returns where it starts.
 func (l *loss) beginReplay(r queueReader, from, to int64) int64 {
 	l.mu.Lock()
@@ -75,10 +87,13 @@ func (l *loss) continueReplay(r queueReader, peerID uint64, offset int64, now ti
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch p := l.replays[r.group()][r.reader]; {
-	case p == nil:
+	case p == nil, slices.Contains(p.earlier, peerID):
 	case p.pulledAt.IsZero() || p.peerID != peerID:
 		if p.covers(offset) {
 			return p.from, true
+		}
+		if !p.pulledAt.IsZero() {
+			p.earlier = append(p.earlier[max(len(p.earlier)+1-maxEarlierPeers, 0):], p.peerID)
 		}
 		p.peerID, p.pulled, p.pulledAt = peerID, offset, now
 	case now.Sub(p.pulledAt) >= processingTime:
