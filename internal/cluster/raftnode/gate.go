@@ -45,7 +45,11 @@ func (g *gate) RequestPreVote(id raft.ServerID, at raft.ServerAddress, request *
 	if !g.n.Votes() {
 		return errNewcomer
 	}
-	return g.n.retryOnStaleConns(func() error { return g.NetworkTransport.RequestPreVote(id, at, request, resp) })
+	err := g.n.retryOnStaleConns(func() error { return g.NetworkTransport.RequestPreVote(id, at, request, resp) })
+	if err == nil && resp.Granted {
+		g.spaceRepeatedElection(request)
+	}
+	return err
 }
 
 // forward passes incoming RPCs to Raft until ctx ends.

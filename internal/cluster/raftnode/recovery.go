@@ -83,13 +83,30 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 // leaderTimeout grows with the voter's id, so that candidates do not split the votes. The first one loses, because the
 // others still have a leader. That suits a voting NameServer, which has id 0 and would have to transfer leadership.
 func (n *Node) leaderTimeout() time.Duration {
-	m, timeout := n.current(), Timeout
+	return Timeout + time.Duration(n.rank())*candidateSpacing
+}
+
+// rank returns the number of voters with a lower id.
+func (n *Node) rank() (lower int) {
+	m := n.current()
 	for _, v := range m.voters() {
 		if v.ID < n.selfIn(m) {
-			timeout += candidateSpacing
+			lower++
 		}
 	}
-	return timeout
+	return lower
+}
+
+// spaceRepeatedElection delays a won pre-vote by the voter's rank, if the previous term had no leader. Random timeouts do not
+// separate two candidates while one of them keeps pausing: both pre-votes end with the pause, and the votes split again.
+func (g *gate) spaceRepeatedElection(request *raft.RequestPreVoteRequest) {
+	if request.Term <= request.LastLogTerm+1 {
+		return
+	}
+	select {
+	case <-g.stopped:
+	case <-g.n.Clock.After(time.Duration(g.n.rank()) * candidateSpacing / 2):
+	}
 }
 
 // fireFollowerTimer makes Raft check for a silent leader now. It does that whenever its heartbeat timeout is lowered.
