@@ -110,6 +110,9 @@ func (b *Broker) allGroupConfig(_ context.Context, c *remoting.Call, req *protoc
 
 // groupConfig returns the configuration of one group. As in Java, it auto-creates a missing group if that is enabled.
 func (b *Broker) groupConfig(_ context.Context, c *remoting.Call, req *protocol.GetGroupConfigHeader) (*protocol.Empty, error) {
+	if err := checkRejoined(b); err != nil { // with the defaults, a Proxy would pop an ordered group's messages as unordered
+		return nil, err
+	}
 	cfg, ok := b.clients.FindGroup(req.Group)
 	if !ok {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "No group in this broker")

@@ -113,7 +113,7 @@ func groupWithDisk(t *testing.T) (g *memberGroup, first *liveMember, disk *vfs.M
 	return g, first, disk
 }
 
-func TestAFormerMasterWithAnEmptyDiskReturnsNoOffsetsUntilItIsInSync(t *testing.T) {
+func TestAFormerMasterWithAnEmptyDiskServesNoLookupsUntilItIsInSync(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g, first, _ := groupWithDisk(t)
 		first.stop()
@@ -124,8 +124,10 @@ func TestAFormerMasterWithAnEmptyDiskReturnsNoOffsetsUntilItIsInSync(t *testing.
 		first.disk = vfs.NewMem()
 		g.start(first)
 		<-first.Ready()
-		for _, code := range []int32{protocol.SearchOffsetByTimestamp, protocol.GetMaxOffset, protocol.GetMinOffset, protocol.ViewMessageByID} {
-			_, err := g.admin(first, code, "topic=T queueId=0 timestamp=1 offset=0", "")
+		for _, code := range []int32{
+			protocol.SearchOffsetByTimestamp, protocol.GetMaxOffset, protocol.GetMinOffset, protocol.ViewMessageByID, protocol.GetSubscriptionGroupConfig,
+		} {
+			_, err := g.admin(first, code, "topic=T queueId=0 timestamp=1 offset=0 group=G", "")
 			require.ErrorContains(t, err, "is not in sync yet")
 		}
 		for _, m := range g.members[1:] {
