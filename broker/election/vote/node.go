@@ -22,6 +22,7 @@ import (
 	"rocketd/broker/election"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/notify"
+	"rocketd/internal/base/run"
 	"rocketd/internal/cluster/raftnode"
 )
 
@@ -239,13 +240,14 @@ func (n *Node) transferToEligible(r *raft.Raft) (missing string) {
 	} else if first := n.firstBroker(); first != 0 {
 		eligible = append(eligible, first)
 	}
-	rank := func(id int64) int {
-		if id == s.Master.Broker {
-			return 0
+	if last := s.Master.Broker; last != n.Self && len(eligible) > 1 && slices.Contains(eligible, last) {
+		eligible = slices.DeleteFunc(eligible, func(id int64) bool { return id == last })
+		if n.respondsPromptly(last) {
+			eligible = slices.Insert(eligible, 0, last)
+		} else {
+			eligible = append(eligible, last)
 		}
-		return 1
 	}
-	slices.SortStableFunc(eligible, func(a, b int64) int { return rank(a) - rank(b) })
 	for _, id := range eligible {
 		if id != n.Self && n.mayTransferTo(id) && n.voter.Transfer(r, id) == nil {
 			n.mu.Lock()
@@ -256,6 +258,18 @@ func (n *Node) transferToEligible(r *raft.Raft) (missing string) {
 		missing += " " + strconv.FormatInt(id, 10)
 	}
 	return missing
+}
+
+// respondsPromptly keeps a master whose host is down from delaying its failover by the timeout of a connection.
+func (n *Node) respondsPromptly(id int64) bool {
+	result := make(chan error, 1)
+	run.Spawn("probe the last master", func() { result <- n.voter.Probe(id) })
+	select {
+	case err := <-result:
+		return err == nil
+	case <-n.Clock.After(transferInterval):
+		return false
+	}
 }
 
 // mayTransferTo reports whether a voter may be offered leadership. A voter that was just given leadership and did not
