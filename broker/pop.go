@@ -72,6 +72,8 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 	orders := b.tableFile("consumerOrderInfo.json")
 	orders.Holds = b.flushBeforeProgress
 	return popservice.New(popservice.Deps{
+		SlavesMayAct: b.cfg.Load().EnableSlaveActingMaster,
+
 		Config:     func() popservice.Config { return b.cfg.Load().popConfig() },
 		BrokerName: cfg.BrokerName, StoreHost: b.storeHost, OrdersFile: orders, BufferFile: b.tableFile("popsAtSlave.json"),
 		ReviveTopic: message.ReviveTopicPrefix + cfg.BrokerClusterName, ReviveQueues: cfg.ReviveQueueNum,

@@ -86,6 +86,9 @@ type Deps struct {
 	Discard diagnostics.DiscardFunc
 	Clock   clockwork.Clock
 	Logger  zerolog.Logger
+
+	// SlavesMayAct says that an acting master may return copies of checkpoints at any time.
+	SlavesMayAct bool
 }
 
 // Service redelivers messages that were not acknowledged in time.
@@ -114,7 +117,7 @@ func NewService(d Deps) *Service { return &Service{Deps: d} }
 
 // Run processes the revive queues until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	s.finished = finishedSet{s.Clock.Now().UnixMilli(), map[checkpointKey]bool{}}
+	s.finished = newFinishedSet(s.Clock.Now().UnixMilli(), s.SlavesMayAct)
 	return s.loop(ctx, func(pastMs int64) {
 		s.finished.expire(s.Clock.Now().UnixMilli())
 		for id := range s.queues {

@@ -131,7 +131,7 @@ func (s *Service) newReviver() *pop.Service {
 			before, now := s.inflight.End(c)
 			s.wakeIfBelowThreshold(pop.Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, before, now)
 		},
-		Discard: s.Accounting.Discard, Clock: s.Clock, Logger: s.Log,
+		Discard: s.Accounting.Discard, Clock: s.Clock, Logger: s.Log, SlavesMayAct: s.SlavesMayAct,
 	})
 }
 

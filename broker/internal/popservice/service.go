@@ -70,6 +70,8 @@ type Filter struct {
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
+	SlavesMayAct bool // enableSlaveActingMaster
+
 	Config       func() Config
 	BrokerName   string
 	StoreHost    netip.AddrPort
