@@ -241,6 +241,9 @@ func (a *Archive) claimUndescribed(proven int64, objects []*listed, bounds Bound
 		if o.marked || o.name.lastPhy <= proven || o.origin == ahead || sameFile || (legacy && a.listing.removed[o.name]) {
 			continue
 		}
+		if a.wasTruncated(o.name, bounds) {
+			continue
+		}
 		if o.origin == diverged && proven < 0 && !a.cfg.Explicit && !a.listing.foreign[o.name] {
 			a.listing.foreign[o.name] = true
 			entries = append(entries, entry{kind: entryForeign, name: o.name})
@@ -259,6 +262,17 @@ func (a *Archive) claimUndescribed(proven int64, objects []*listed, bounds Bound
 		owner = !unproven || (id.Complete && (proven >= 0 || !contradicted))
 	}
 	return owner, owner
+}
+
+// wasTruncated reports whether this replica wrote an object as a slave, from records that a failover has then truncated. If it
+// was the first object, no manifest and no other object proves that it is this store's.
+func (a *Archive) wasTruncated(name objectName, bounds Bounds) bool {
+	end := bounds.End
+	if a.deps.IsMaster() {
+		end = a.owner.masterFrom
+	}
+	wasSlave := a.owner.promoted || !a.deps.IsMaster()
+	return wasSlave && !a.shared() && a.listing.removed[name] && name.lastPhy/bounds.FileBytes == end/bounds.FileBytes
 }
 
 // ownedKey is this archive's key in identity.Owned. An archive in the store moves with it.
