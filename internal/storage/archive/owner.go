@@ -264,15 +264,18 @@ func (a *Archive) claimUndescribed(proven int64, objects []*listed, bounds Bound
 	return owner, owner
 }
 
-// wasTruncated reports whether this replica wrote an object as a slave, from records that a failover has then truncated. If it
+// wasTruncated reports whether this replica wrote an object from records that a failover has then truncated. If it
 // was the first object, no manifest and no other object proves that it is this store's.
 func (a *Archive) wasTruncated(name objectName, bounds Bounds) bool {
 	end := bounds.End
 	if a.deps.IsMaster() {
 		end = a.owner.masterFrom
 	}
-	wasSlave := a.owner.promoted || !a.deps.IsMaster()
-	return wasSlave && !a.shared() && a.listing.removed[name] && name.lastPhy/bounds.FileBytes == end/bounds.FileBytes
+	if end == 0 && !a.owner.promoted { // the commit log may have been deleted instead
+		return false
+	}
+	wasOwn := a.listing.removed[name] && !a.listing.foreign[name]
+	return wasOwn && !a.shared() && name.lastPhy/bounds.FileBytes == end/bounds.FileBytes
 }
 
 // ownedKey is this archive's key in identity.Owned. An archive in the store moves with it.
