@@ -326,20 +326,6 @@ func TestDrainWaitsForBroadcastingListeners(t *testing.T) {
 	})
 }
 
-func TestDrainWaitsOnlyForTheBufferOfABroadcastingPullConsumer(t *testing.T) {
-	withDrainCluster(t, func(_ *testing.T, c *drainCluster) {
-		pulling := strings.NewReplacer(protocol.Clustering, protocol.Broadcasting, protocol.ConsumePassively, protocol.ConsumeActively)
-		c.must(protocol.HeartBeat, "", pulling.Replace(heartbeatBody("a", "G", 0, false, "T")))
-		c.sendWith("")
-		c.must(protocol.PullMessage, pullFields("T", 0, ""), "")
-		c.call(remotingtest.Request(protocol.PullMessage, pullFields("T", 1, ""), ""))
-		c.reportQueue(`"commitOffset":-1,"cachedMsgCount":1`)
-		c.remains("", "unconsumed T G 1")
-		c.reportQueue(`"commitOffset":-1`)
-		c.succeeds(drainQuickly)
-	})
-}
-
 func TestDrainNeedsAPermissionOnTheCluster(t *testing.T) {
 	b := newSecuredBroker(t, nil)
 	fields := newTopicFields("broker-a", "attributes=+drain.state=sealed")

@@ -128,10 +128,9 @@ func (c *count) queryMembers(ctx context.Context) (backlogs []backlog) {
 		if !connected {
 			continue
 		}
-		pushes := members.ConsumeType() == protocol.ConsumePassively
 		for _, client := range members.Channels() {
 			queries.Go(func() error {
-				b := queryMember(ctx, group, client, queues, pushes)
+				b := queryMember(ctx, group, client, queues)
 				mu.Lock()
 				defer mu.Unlock()
 				backlogs = append(backlogs, b)
@@ -143,9 +142,8 @@ func (c *count) queryMembers(ctx context.Context) (backlogs []backlog) {
 	return backlogs
 }
 
-// queryMember counts all messages as unfinished if a push consumer does not respond, or has not started to read a queue.
-// Of a pull consumer it counts only the buffer, because the application need not commit.
-func queryMember(ctx context.Context, group string, client session.Client, queues []pulledQueue, pushes bool) backlog {
+// queryMember counts all messages as unfinished if the client does not respond, or has not started to read a queue.
+func queryMember(ctx context.Context, group string, client session.Client, queues []pulledQueue) backlog {
 	header := &protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: client.ClientID}
 	resp, err := rpc.Check(client.Peer.Call(ctx, protocol.NewRequest(protocol.GetConsumerRunningInfo, header)))
 	var info runningInfo
@@ -156,11 +154,7 @@ func queryMember(ctx context.Context, group string, client session.Client, queue
 		if !reads && len(info.SubscriptionSet) > 0 && !slices.Contains(info.SubscriptionSet, subscription{q.Topic}) {
 			continue
 		}
-		n := held.CachedMsgCount + held.TransactionMsgCount
-		if pushes {
-			n = max(n, q.end-max(held.CommitOffset, q.first))
-		}
-		if n > 0 {
+		if n := max(q.end-max(held.CommitOffset, q.first), held.CachedMsgCount+held.TransactionMsgCount); n > 0 {
 			b.unfinished[q] = n
 		}
 	}
