@@ -258,7 +258,7 @@ func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
 	if c.Request().IsOneway() {
 		ctx = context.WithoutCancel(ctx) // the client may disconnect right after sending it
 	}
-	limit := MaxHold // Run ends a new master's hold sooner
+	began, limit := g.Clock.Now(), MaxHold // Run ends a new master's hold sooner
 	if g.mu.Lock(); g.pauses > 0 {
 		limit = g.Clock.Until(g.holdUntil)
 	}
@@ -273,7 +273,11 @@ func (g *Gate) hold(ctx context.Context, c *remoting.Call) error {
 		select {
 		case <-changed:
 		case <-timeout.Chan():
-			return nil
+			left := MaxHold - g.Clock.Since(began)
+			if left <= 0 || g.Writable() {
+				return nil
+			}
+			timeout.Reset(left) // a slow handover has passed the leadership on, so the handler could only reject the request
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-g.draining.Done():
