@@ -204,9 +204,12 @@ const (
 
 // parallelFor calls fn for 0 to n-1, on several goroutines if n is large. After an error it starts no more calls, and
 // returns the error with the lowest index.
-func parallelFor(n int, fn func(i int) error) error {
+func parallelFor(n int, fn func(i int) error) error { return parallelFrom(minParallelCalls, n, fn) }
+
+// parallelFrom is parallelFor with several goroutines from minCalls calls on.
+func parallelFrom(minCalls, n int, fn func(i int) error) error {
 	workers := parallelWorkers
-	if n < minParallelCalls {
+	if n < minCalls {
 		workers = 1
 	}
 	errs := make([]error, workers)

@@ -18,6 +18,9 @@ import (
 // files.
 const syncfsThreshold = 512
 
+// minParallelFsyncs is low, because sends wait for these fsyncs in a change of the role, and each can take milliseconds.
+const minParallelFsyncs = 12
+
 // syncJob is a file to fsync. Jobs are collected under the dispatch lock but run without it, so that slow fsyncs do not
 // block the dispatcher.
 type syncJob struct {
@@ -113,7 +116,7 @@ func (t *queueTable) syncVolumes() error {
 // syncFiles fsyncs each file, and then, once each, the queue, topic and root directories of new files, because each of
 // these may be new. Files and directories deleted meanwhile are skipped.
 func syncFiles(fsys vfs.FS, jobs []syncJob) error {
-	err := parallelFor(len(jobs), func(i int) error {
+	err := parallelFrom(minParallelFsyncs, len(jobs), func(i int) error {
 		j := jobs[i]
 		return unlessDropped(j.files.with(j.file, vfs.ReadWrite, vfs.File.Sync))
 	})
@@ -128,7 +131,7 @@ func syncFiles(fsys vfs.FS, jobs []syncJob) error {
 		}
 	}
 	dirs := slices.Sorted(maps.Keys(named))
-	return parallelFor(len(dirs), func(i int) error { return unlessDropped(fsys.SyncDir(dirs[len(dirs)-1-i])) })
+	return parallelFrom(minParallelFsyncs, len(dirs), func(i int) error { return unlessDropped(fsys.SyncDir(dirs[len(dirs)-1-i])) })
 }
 
 // beforeRenew is called before unflushed data of a consume queue file is written again, which starts with an fsync.

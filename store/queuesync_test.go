@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -175,4 +176,24 @@ func TestIndexIsFsyncedWithTheQueueList(t *testing.T) {
 	require.False(t, s.index.files[0].dirty)
 	require.Equal(t, second.StoreTimestampMs, s.checkpoint.logics)
 	require.NoError(t, s.Close())
+}
+
+// Sends wait for these fsyncs while a replica changes its role.
+func TestAFewDozenQueuesAreFsyncedInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const queues, fsyncTime = 32, 10 * time.Millisecond
+		m := vfs.NewMem()
+		s := newStore(t, m, smallConfig("/store"))
+		putInto(t, s, queues)
+		m.SetFault(func(op vfs.Op) error {
+			if op.Syncs() && strings.HasPrefix(op.Name, "/store/consumequeue") {
+				time.Sleep(fsyncTime)
+			}
+			return nil
+		})
+		defer m.SetFault(nil)
+		began := time.Now()
+		require.NoError(t, s.flushAll())
+		require.Less(t, time.Since(began), queues*fsyncTime/2)
+	})
 }
