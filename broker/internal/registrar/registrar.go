@@ -96,6 +96,8 @@ type Deps struct {
 
 // Registrar keeps one Broker registered. Its methods are safe for concurrent use.
 type Registrar struct {
+	stopped chan struct{} // closed when the context of Run ends
+
 	deps        Deps
 	rediscover  notify.Signal
 	attemptDone notify.Broadcast // signalled whenever a registration has finished
@@ -138,7 +140,7 @@ type nameServer struct {
 // New returns a Registrar that does no I/O until Run.
 func New(deps Deps) *Registrar {
 	r := &Registrar{
-		deps: deps, rediscover: notify.NewSignal(),
+		deps: deps, rediscover: notify.NewSignal(), stopped: make(chan struct{}),
 		routes: ttlcache.New[string, []protocol.QueueData](deps.Clock, routeTTL, maxRoutes),
 	}
 	if d := deps.Settings().Discovery; !d.Dynamic() {
@@ -149,6 +151,7 @@ func New(deps Deps) *Registrar {
 
 // Run registers with every NameServer until ctx ends, and then unregisters.
 func (r *Registrar) Run(ctx context.Context) error {
+	context.AfterFunc(ctx, func() { close(r.stopped) })
 	g := run.NewGroup(ctx)
 	r.start(g, r.servers)
 	g.Go(0, "NameServer discovery", func(ctx context.Context) error { return r.discover(ctx, g) })
@@ -220,6 +223,8 @@ func (r *Registrar) Announce(ctx context.Context) {
 		select {
 		case <-attemptDone:
 			continue
+		case <-r.stopped: // a request that waited on would delay a change of the role
+			return
 		case <-grace:
 		case <-ctx.Done():
 		}

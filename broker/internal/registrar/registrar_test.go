@@ -227,3 +227,18 @@ func TestAnErrorResponseOutranksAConnectionError(t *testing.T) {
 	_, known = newFixture(t, "down:1").RemoteQueues(t.Context(), "T")
 	require.False(t, known)
 }
+
+// A request that waited for a stopped Registrar would delay a former master's change of role.
+func TestAnnounceDoesNotWaitAfterTheRegistrarHasStopped(t *testing.T) {
+	f := newFixture(t, "responds:9876")
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	require.NoError(t, f.Run(ctx))
+	f.record(f.servers[0], 0, true)
+	returned := make(chan struct{}, 1)
+	go func() {
+		f.Announce(t.Context())
+		returned <- struct{}{}
+	}()
+	testkit.Eventually(t, func() bool { return len(returned) == 1 }, "Announce returns although the clock stands still")
+}
