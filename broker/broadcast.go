@@ -44,7 +44,7 @@ func (b *Broker) newPositions(clientsFile, lossFile *table.File) *position.Track
 			b.replication.ReplicateOffsets()
 			return b.offsets.Save()
 		},
-		OnScaleOut:   b.subscriptions.ScaledOut,
+		OnScaleOut: b.subscriptions.ScaledOut, OnUnknownGroups: b.subscriptions.ForgetScaleOut,
 		StartLog:     startLog{b},
 		AwaitOffsets: func() error { return b.replication.AwaitOffsets(context.Background()) },
 		IsMaster:     func() bool { return b.replication.AcceptsWrites() },

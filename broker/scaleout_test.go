@@ -61,6 +61,11 @@ func TestAnAddedBrokerHoldsMessagesWhileItsScaleOutQueryFails(t *testing.T) {
 	b.sendTags("C A B A")
 	require.Equal(t, "19 0 []", b.subscribe("A", 1).pulled(0), "the other members are unknown")
 	testkit.Eventually(t, func() bool { return b.pulled(0) == "0 2 [A]" }, "only B is held")
+
+	b.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
+	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
+	b.sendTags("C A B A")
+	require.Equal(t, "19 0 []", b.pulled(0), "the members of the recreated topic are unknown again")
 }
 
 func TestScaleOutWaitsForAReplicaGroupThatIsDown(t *testing.T) {

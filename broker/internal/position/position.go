@@ -73,6 +73,8 @@ type Deps struct {
 
 	// OnScaleOut is called for each group that reads a new topic on another Broker. It may be nil.
 	OnScaleOut func(group, topic string)
+	// OnUnknownGroups is called for each new topic whose query has failed. It may be nil.
+	OnUnknownGroups func(topic string)
 	// IsRecent reports whether a new group still gets a queue whose first message is at a commit log offset.
 	IsRecent func(phyOffset int64) bool
 	// ReadsFromSlave reports whether a group is sent to a slave for the message at a commit log offset.

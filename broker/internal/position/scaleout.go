@@ -74,6 +74,9 @@ func (s ScaleOut) Save() (warning string, err error) {
 		if q.Failed != nil {
 			retrying.add(q.Topic, q.Failed)
 			t.deps.Offsets.MarkUnknownGroups(q.Topic, q.Pending)
+			if t.deps.OnUnknownGroups != nil {
+				t.deps.OnUnknownGroups(q.Topic)
+			}
 		}
 	}
 	if warning = strings.TrimSpace(skipping.describe(skippingWarning) + " " + retrying.describe(retryingWarning)); warning != "" {

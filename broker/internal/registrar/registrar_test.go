@@ -240,5 +240,5 @@ func TestAnnounceDoesNotWaitAfterTheRegistrarHasStopped(t *testing.T) {
 		f.Announce(t.Context())
 		returned <- struct{}{}
 	}()
-	testkit.Eventually(t, func() bool { return len(returned) == 1 }, "Announce returns although the clock stands still")
+	testkit.Eventually(t, func() bool { return len(returned) == 1 }, "Announce returns without its timeout")
 }

@@ -44,6 +44,15 @@ func (t *Table) ScaledOut(name, topic string) {
 	t.expectCopy(g, strings.Clone(name), strings.Clone(topic))
 }
 
+// ForgetScaleOut makes the groups copy their subscriptions again. An earlier copy may belong to a topic that was deleted since.
+func (t *Table) ForgetScaleOut(topic string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, g := range t.groups {
+		delete(g.scaledOut, topic)
+	}
+}
+
 // assumeScaledOut is ScaledOut for a group that may read a topic on a master that has not responded. Only the first call counts.
 func (t *Table) assumeScaledOut(name, topic string) {
 	g := t.lock(name)
