@@ -75,8 +75,9 @@ func (g *GroupInfo) join(c Client, data protocol.ConsumerData) (joined bool) {
 	g.consumeType, g.messageModel, g.consumeFrom = data.ConsumeType, data.MessageModel, data.ConsumeFromWhere
 	before, known := g.members[c.Peer.ID()]
 	joined = !known || before.ClientID != c.ClientID
-	if c.SinceMs = before.SinceMs; joined {
-		c.SinceMs = c.LastSeenMs
+	c.SinceMs, c.regularSinceMs = c.LastSeenMs, c.LastSeenMs
+	if !joined {
+		c.continueFrom(before)
 	}
 	c.ConsumeType, c.MessageModel = data.ConsumeType, data.MessageModel
 	g.members[c.Peer.ID()] = c

@@ -37,6 +37,8 @@ type Client struct {
 	Relayed bool
 	// Proxied marks a connection that a rocketd Proxy or slave has opened for the client.
 	Proxied bool
+
+	regularSinceMs int64 // consumers only: since then, this connection has missed no heartbeat
 }
 
 // Producers is the registry of connected producers, by group.

@@ -77,7 +77,7 @@ func (g *GroupInfo) duplicateClientID() (older, newer Client, found bool) {
 		} else if older.Peer.ID() > newer.Peer.ID() {
 			older, newer = newer, older
 		}
-		if older.LastSeenMs > newer.SinceMs {
+		if older.LastSeenMs > newer.SinceMs && !older.MovedTo(newer) && !newer.MovedTo(older) {
 			return older, newer, true
 		}
 	}

@@ -133,18 +133,15 @@ func connectionsOf(clients []session.Client) []protocol.Connection {
 	return connections
 }
 
-// withoutFormerPaths drops the connection of a client that has moved from or to a Proxy, and has sent no heartbeat on it since.
+// withoutFormerPaths drops the connections that a consumer has left when it moved from or to a Proxy.
 func withoutFormerPaths(clients []session.Client) []session.Client {
 	newest := map[string]session.Client{}
 	for _, c := range clients {
-		if !c.Relayed && c.SinceMs > newest[c.ClientID].SinceMs {
+		if !c.Relayed && c.LastSeenMs > newest[c.ClientID].LastSeenMs {
 			newest[c.ClientID] = c
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(clients), func(c session.Client) bool {
-		next := newest[c.ClientID]
-		return (c.Proxied || next.Proxied) && max(c.SinceMs, c.LastSeenMs) < next.SinceMs
-	})
+	return slices.DeleteFunc(slices.Clone(clients), func(c session.Client) bool { return c.MovedTo(newest[c.ClientID]) })
 }
 
 // PrintableSubscription fills the fields that the client omitted with the defaults that the Java Broker returns.
