@@ -73,14 +73,12 @@ func (s *slave) open() {
 		s.markVerified()
 		s.syncNow.Notify()
 	}
-	if s.epoch == nil {
-		d.Settle = s.flushStatic
-	} else if s.cfg.ActingMaster {
-		d.Settle = s.flushCancellations
-	}
 	if s.epoch != nil {
 		s.epoch.mode.follow(s, &d)
-	} else if s.cfg.ActingMaster {
+	} else {
+		d.Settle = s.flushStatic
+	}
+	if s.cfg.ActingMaster {
 		d.Log = actingLog{d.Log, s}
 	}
 	connect := d.Begin
