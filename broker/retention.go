@@ -144,10 +144,11 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 		Tombstones:    b.topics.Removed,
 		Random:        func() int64 { return b.rand.Int64N(math.MaxInt64) },
 		Metadata: func() (map[string][]byte, error) {
+			oldestUnacked := b.pops.OldestUnacked()
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
 				OldestInflight: func(group, topic string, queueID int32) int64 {
-					return b.pops.Outstanding(pop.Queue{Topic: topic, Group: group, QueueID: queueID}).Oldest
+					return oldestUnacked(pop.Queue{Topic: topic, Group: group, QueueID: queueID})
 				},
 			}.Encode()
 		},

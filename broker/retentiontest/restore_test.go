@@ -107,6 +107,18 @@ func TestRestoreRedeliversUnacknowledgedPops(t *testing.T) {
 	})
 }
 
+func TestRestoreRedeliversPopsFromBeforeARestart(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.ack(n.pop("maxMsgNums=1 invisibleTime=30000"), 0, 0)
+		require.Equal(t, n.bodies[1:3], n.bodiesIn(n.pop("maxMsgNums=2 invisibleTime=600000")))
+		n.restart()
+		n.pass(2 * time.Minute)
+		n.loseDiskAndRestore()
+		require.Equal(t, n.bodies[1:2], n.bodiesIn(n.pop("maxMsgNums=1")))
+	})
+}
+
 func TestRestoreKeepsTheStartOffsetOfAGroupWithoutACommit(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)

@@ -81,20 +81,29 @@ func (s *Service) enableRecovery() {
 	}
 }
 
-// replayPop raises a queue's offset in next if the record at phyOffset is the checkpoint of a pop at or after from.
-func (s *Service) replayPop(phyOffset, from int64, next map[pop.Queue]int64) {
+// checkpointAt returns the checkpoint at a commit log offset with its message flag, or nil unless it is for this Broker's messages.
+func (s *Service) checkpointAt(phyOffset int64) (_ *pop.Checkpoint, flag int32) {
 	m, err := s.store.Message(phyOffset)
-	if err != nil || m.Flag <= 0 {
-		return
+	if err != nil {
+		return nil, 0
 	}
 	if target, _ := m.Property(message.PropRealTopic); target != s.ReviveTopic && m.Topic != s.ReviveTopic {
-		return
+		return nil, 0
 	}
 	var c pop.Checkpoint
-	if fastjson.Unmarshal(m.Body, &c) != nil || c.LogEnd < from || c.BrokerName != s.BrokerName || !s.isKnown(&c) {
+	if fastjson.Unmarshal(m.Body, &c) != nil || c.BrokerName != s.BrokerName || !s.isKnown(&c) {
+		return nil, 0
+	}
+	return &c, m.Flag
+}
+
+// replayPop raises a queue's offset in next if the record at phyOffset is the checkpoint of a pop at or after from.
+func (s *Service) replayPop(phyOffset, from int64, next map[pop.Queue]int64) {
+	c, flag := s.checkpointAt(phyOffset)
+	if c == nil || flag <= 0 || c.LogEnd < from {
 		return
 	}
-	q, end := pop.Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, c.StartOffset+int64(m.Flag)
+	q, end := pop.Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, c.StartOffset+int64(flag)
 	if end <= next[q] {
 		return
 	}

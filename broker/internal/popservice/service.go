@@ -171,6 +171,7 @@ type Service struct {
 
 	queues          pop.Queues
 	inflight        pop.Flights
+	inherited       inheritedPops
 	watermark       reviveWatermark
 	changing        [64]sync.Mutex // by queue and offset: the retry of a stalled change of invisible time must replace it
 	orders          *pop.Orders
