@@ -348,6 +348,7 @@ func (s *slave) reportVersion(ctx context.Context, wait time.Duration) (protocol
 func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) (master protocol.MasterSettings, err error) {
 	req := protocol.NewRequest(protocol.ExchangeBrokerHAInfo, &protocol.HAInfo{})
 	rpc.SetBrokerName(req, s.cfg.BrokerName)
+	req.SetField(extEvictable, "1")
 	if req.Body, err = fastjson.Marshal(report); err != nil {
 		return master, err
 	}

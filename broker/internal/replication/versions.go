@@ -38,6 +38,8 @@ type slaveReport struct {
 	// log: as master it would lack topics and groups, and redeliver consumed messages.
 	stale        bool
 	from, haAddr string // the address that the report came from, and the slave's end of its HA connection
+
+	predatesEviction bool // the report lacks extEvictable
 }
 
 // versionTracker holds the master's metadata version and the versions that its slaves have.
@@ -113,6 +115,12 @@ func (t *versionTracker) of(slave int64) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.reports[slave].version
+}
+
+func (t *versionTracker) predatesEviction(slave int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reports[slave].predatesEviction
 }
 
 // reportedSince returns the ids of the slaves whose latest report is newer than a time.
@@ -213,6 +221,7 @@ func (m *Manager) serveVersionPoll(ctx context.Context, c *remoting.Call) error 
 	}
 	m.reporting.add(m.Clock.Now(), poll.BrokerID)
 	report := slaveReport{version: poll.Change, peer: c.PeerID(), at: m.Clock.Now(), stale: poll.Stale, from: c.RemoteAddr(), haAddr: poll.HAAddr}
+	report.predatesEviction = rpc.IntField(c.Request(), extEvictable) == 0
 	switch {
 	case poll.BrokerID <= 0 || !m.versions.record(poll.BrokerID, report):
 	case poll.Stale:
