@@ -31,8 +31,12 @@ func messagesWaiting(s *Snapshot, g *Group) *Finding {
 			say.T("Unless the application stores its offsets elsewhere, commit after processing."))
 	}
 	f := note(say.T("messages wait to be consumed or committed"), join(g.describeLag(), s.describeCapacity(g)), addConsumers())
+	throttled := where(s.recentRejections(readsOf), func(r rejection) bool { return r.Group == g.Name && r.Cause == diagnostics.CauseRateLimit })
 	for _, mq := range ask.SortQueues(g.Behind) {
 		if st := g.Behind[mq].early; st != nil {
+			if len(throttled) > 0 && slices.Contains([]string{"suspended", "not-pulled", "not-polled"}, st.cause) { // the Broker delays the pulls
+				continue
+			}
 			f = observation(st.what, join(st.evidence, g.describeLag()), st.remedy)
 			if !slices.Contains([]string{"listener", "slow", "invisible", "fifo"}, st.cause) { // a long job has these too
 				return f
@@ -43,11 +47,9 @@ func messagesWaiting(s *Snapshot, g *Group) *Finding {
 	if !s.waits(g) {
 		return nil
 	}
-	for _, r := range s.recentRejections(readsOf) {
-		if r.Group == g.Name && r.Cause == diagnostics.CauseRateLimit {
-			b := s.blockageOf(r)
-			return observation(b.what, b.evidence, b.remedy)
-		}
+	if len(throttled) > 0 {
+		b := s.blockageOf(throttled[0])
+		return observation(b.what, b.evidence, b.remedy)
 	}
 	if arriving, slow := s.isSlow(g); slow {
 		evidence := join(say.T("About {1} messages per second arrive.", arriving), s.describeCapacity(g), g.describeLag())

@@ -109,6 +109,23 @@ func TestCausesBelowAWarningAreNamed(t *testing.T) {
 	}
 }
 
+func TestAThrottledConsumerIsNotBlamedForItsLag(t *testing.T) {
+	for _, c := range []struct {
+		config, want string
+		seconds      int
+	}{{"", "consumeLimits", 15}, {"coldDataFlowControlEnable=true", "cgColdReadThreshold", 3}} {
+		p := newFixture()
+		p.master.Config, p.group.End, p.group.Oldest = c.config, 90, 30*time.Second
+		p.master.Status[diagnostics.Field] = fmt.Sprintf(
+			`{"reads":[{"kind":"read","group":"billing","cause":"rate-limit","count":30,"firstMs":15000,"seconds":%d}]}`, c.seconds)
+		p.diagnose(0)
+		for _, q := range p.last.Group("billing").Behind {
+			q.early = &stall{cause: "suspended"}
+		}
+		require.Regexp(t, "Observation, a rate limit.*"+c.want, p.review())
+	}
+}
+
 func TestAGroupThatKeepsUpOrDoesNotCommitIsNotCalledSlow(t *testing.T) {
 	for _, c := range []struct {
 		finished float64

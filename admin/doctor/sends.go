@@ -52,7 +52,19 @@ func (s *Snapshot) recent(r rejection) bool { return millis(r.LastMs) <= s.limit
 
 // sustained reports whether requests were rejected for longer than FailureDuration, unlike in a burst or a restart.
 func (s *Snapshot) sustained(r rejection) bool {
-	return time.Duration(r.Seconds)*time.Second > s.limits.FailureDuration
+	lasted := time.Duration(r.Seconds) * time.Second
+	if r.mayBeColdRead() {
+		lasted = max(lasted, min(time.Duration(r.Seconds)*coldReadPeriod, millis(r.FirstMs-r.LastMs)))
+	}
+	return lasted > s.limits.FailureDuration
+}
+
+// coldReadPeriod is how long cold-data flow control delays a pull. The Broker counts only the first second of it.
+const coldReadPeriod = 5 * time.Second
+
+// mayBeColdRead reports whether a Broker with cold-data flow control has throttled the requests of consumers.
+func (r rejection) mayBeColdRead() bool {
+	return r.Kind == diagnostics.RejectedRead && r.Cause == diagnostics.CauseRateLimit && r.broker != nil && r.broker.hasKey("coldDataFlowControlEnable")
 }
 
 // recentRejections returns the Brokers' recent series of rejected requests, the longest first. Transient causes, such
@@ -115,6 +127,9 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	switch byBroker := config != ""; {
 	case !byBroker && (r.Cause == diagnostics.CauseBusy || r.Cause == diagnostics.CauseUnavailable):
 		return say.T("{1} cannot serve the request", r.serverName()), say.T("Check the log of {1}, and the servers that it depends on.", r.serverName()), ""
+	case r.mayBeColdRead():
+		remedy = say.T("Raise consumeLimits or, for cold data, cgColdReadThreshold, globalColdReadThreshold or the group's own threshold.")
+		return say.T("a rate limit is exceeded"), remedy, atBroker("getColdDataFlowCtrInfo")
 	case r.exactCause() == failure.OtherBroker:
 		cause, remedy = r.explainOther()
 		return cause, remedy, ""

@@ -274,10 +274,29 @@ func slaveSlow(s *Snapshot, b *Broker) *Finding {
 		}
 		if !conn.InSync {
 			f.What = say.T("a slow slave has left the SyncStateSet")
+		} else if keys := keysForEviction(master); keys != nil {
+			f.WayOut = say.T("{1} To keep sends from waiting for a slow slave, set {2} on all replicas, unless one runs Apache RocketMQ.",
+				f.WayOut, strings.Join(keys, ", "))
 		}
 		return f
 	}
 	return nil
+}
+
+// keysForEviction returns the settings that an elected master lacks to evict a slow slave.
+func keysForEviction(master *Broker) (keys []string) {
+	if master.hasKey("allAckInSyncStateSet") {
+		keys = append(keys, "allAckInSyncStateSet=false")
+	}
+	required, _ := strconv.Atoi(master.Config["inSyncReplicas"])
+	if master.hasKey("enableControllerMode") {
+		minimum, _ := strconv.Atoi(master.Config["minInSyncReplicas"])
+		required = max(required, minimum)
+	}
+	if required < 2 {
+		keys = append(keys, "inSyncReplicas=2")
+	}
+	return keys
 }
 
 func timerLate(s *Snapshot, b *Broker) *Finding {

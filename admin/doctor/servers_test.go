@@ -35,6 +35,24 @@ func TestASlaveThatStaysSlowIsNamed(t *testing.T) {
 	require.Contains(t, say.English.Text(p.last.Findings[0].Evidence), "slave:1 (ID 1) acknowledges messages 70 ms later")
 }
 
+func TestTheKeysThatKeepASlowSlaveInSyncAreNamed(t *testing.T) {
+	for config, want := range map[string]string{
+		"inSyncReplicas=2": `network\.$`,
+		"inSyncReplicas=1\nminInSyncReplicas=2\nenableControllerMode=true": `network\.$`,
+		"inSyncReplicas=1\nminInSyncReplicas=2":                            "set inSyncReplicas=2 on",
+		"inSyncReplicas=2\nallAckInSyncStateSet=true":                      "set allAckInSyncStateSet=false on",
+		"inSyncReplicas=1\nallAckInSyncStateSet=true":                      "set allAckInSyncStateSet=false, inSyncReplicas=2 on",
+	} {
+		p := newFixture()
+		p.master.Config = config
+		body := `{"haConnectionInfo":[{"inSync":true,"slow":{"brokerId":1,"durationMillis":30000}}]}`
+		p.responses = map[int32]*protocol.Command{protocol.GetBrokerHAStatus: {Body: []byte(body)}}
+		p.diagnose(time.Minute)
+		require.Equal(t, "watch slave-behind", p.diagnose(time.Minute), config)
+		require.Regexp(t, want, say.English.Text(p.last.Findings[0].WayOut), config)
+	}
+}
+
 func TestASlaveThatNeverHadAMasterMayHaveAnotherBrokerName(t *testing.T) {
 	for end, want := range map[string]string{"0": "brokerName probably differs", "100": "Start the master"} {
 		p := newFixture()
