@@ -84,6 +84,7 @@ func (s *session) changeColdThreshold(o parsedOptions, code int32, body []byte, 
 }
 
 // eachWithHeading calls visit for the Broker of -b, or for all masters and slaves of -c, after printing its heading.
+// With -c it continues after a Broker that fails.
 func (s *session) eachWithHeading(o parsedOptions, visit func(addr string) error) error {
 	if o.has("b") {
 		s.printf(" ============%s============\n", o.text("b"))
@@ -97,6 +98,7 @@ func (s *session) eachWithHeading(o parsedOptions, visit func(addr string) error
 	if !known {
 		return s.abort(unknownCluster)
 	}
+	s.warnDownGroups(info, o.text("c"))
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		addrs := info.BrokerAddrTable[name].BrokerAddrs
 		for _, id := range slices.Sorted(maps.Keys(addrs)) {
@@ -106,7 +108,7 @@ func (s *session) eachWithHeading(o parsedOptions, visit func(addr string) error
 				s.printf(" ============My Master: %s=====Slave: %s============\n", cmp.Or(addrs[ask.MasterID], "NO_MASTER"), addrs[id])
 			}
 			if err := visit(addrs[id]); err != nil {
-				return err
+				s.fail(err)
 			}
 		}
 	}

@@ -199,7 +199,7 @@ func TestAChangeWarnsAboutAReplicaGroupThatIsDown(t *testing.T) {
 		s.startBroker("b", "10.0.0.2")
 		s.stopLast()
 		for _, line := range []string{"updateSubGroup -g stock", "updateTopic -t refunds", "updateTopicPerm -t orders -p 6", "updateBrokerConfig -k traceOn -v true",
-			"setConsumeMode -t orders -g billing -m POP", "cleanUnusedTopic", "updateStaticTopic -t fixed -qn 2"} {
+			"setConsumeMode -t orders -g billing -m POP", "cleanUnusedTopic", "updateStaticTopic -t fixed -qn 2", "setCommitLogReadAheadMode -m 1"} {
 			out, exitCode := s.mqadmin("--strict " + line + " -c DefaultCluster")
 			require.Contains(t, out, "b is down, so it is skipped", line)
 			require.Zero(t, exitCode, out)
