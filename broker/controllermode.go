@@ -109,7 +109,7 @@ func (c Config) forControllerMode(log zerolog.Logger) Config {
 		log.Warn().Msg("haMasterAddress has no effect in controller mode: the controller names the master")
 	}
 	if !c.AllAckInSyncStateSet {
-		log.Warn().Msg("allAckInSyncStateSet=false: rocketd still acknowledges a send only when all in-sync replicas have it on disk, " +
+		log.Info().Msg("allAckInSyncStateSet=false: rocketd still acknowledges a send only when all in-sync replicas have it on disk, " +
 			"so that a failover loses nothing; this is stricter than Apache RocketMQ, and a send takes longer")
 	}
 	c.SlaveReadEnable, c.EnableSlaveActingMaster, c.HAMasterAddress = false, false, ""
