@@ -49,3 +49,16 @@ func TestColdPullsOverAThresholdAreThrottled(t *testing.T) {
 		require.Contains(t, string(w.must(protocol.GetBrokerConfig, "", "").Body), "dataReadAheadEnable=false")
 	})
 }
+
+func TestARoleChangeKeepsTheColdReadThresholds(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newMemberGroup(t)
+		for _, m := range g.members[1:] {
+			g.mustAdmin(m, protocol.UpdateColdDataFlowCtrConfig, "", "G=7")
+		}
+		g.members[0].stop()
+		resp, err := g.call(g.master("<two>"), protocol.NewRequest(protocol.GetColdDataFlowCtrInfo, &protocol.Empty{}))
+		require.NoError(t, err)
+		require.Contains(t, string(resp.Body), `"configTable":{"G":7}`)
+	})
+}

@@ -189,6 +189,7 @@ func (m *Member) runBroker(ctx context.Context, epoch *replication.Epoch, onRead
 		return err
 	}
 	b.lifecycle.bootMs = m.current.Load().lifecycle.bootMs // a new boot time would make NameServers undo wipeWritePerm
+	b.limits.Cold.Inherit(m.current.Load().limits.Cold)
 	b.lifecycle.leaving = &m.leaving
 	b.lifecycle.lastMaster = time.UnixMilli(m.lastMasterMs.Load())
 	b.lifecycle.wasMaster = m.deps.Clock.Since(b.lifecycle.lastMaster) < switchover.MaxHold

@@ -69,6 +69,16 @@ func (d *ColdData) Set(rules ColdRules) {
 	d.rules = rules
 }
 
+// Inherit copies the groups' thresholds from the Broker of the previous epoch.
+func (d *ColdData) Inherit(previous *ColdData) {
+	previous.mu.Lock()
+	thresholds := maps.Clone(previous.thresholds)
+	previous.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.thresholds = thresholds
+}
+
 // advance starts a new period if one is due, and returns the time. The caller holds mu.
 func (d *ColdData) advance() (nowMs int64) {
 	nowMs = d.deps.Clock.Now().UnixMilli()
