@@ -293,6 +293,7 @@ func TestAReplicaTakesOverFromAMasterThatNeverStarted(t *testing.T) {
 		require.Equal(t, []int64{2}, inSync, "the others have not rejoined yet")
 
 		b[2].kill()
+		time.Sleep(2 * resetWindow)
 		require.Equal(t, int64(3), c.master())
 	})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// scanInterval is how often heartbeat timeouts are checked. A closed connection is acted on immediately.
+	// scanInterval is how often heartbeat timeouts are checked. A closed connection is acted on within resetWindow.
 	scanInterval = 250 * time.Millisecond
 	// stallLimit is the delay of a scan that shows that this process was stalled and has heartbeats left to read.
 	stallLimit = 2 * time.Second
@@ -144,14 +144,17 @@ func (s *Server) announce(old, g *group) {
 // scan replaces masters that are down and commits the safe offsets, until ctx ends. It also completes the takeover of Java's state.
 func (s *Server) scan(ctx context.Context) error {
 	var checkpointed time.Time
+	wait := scanInterval
 	for {
 		began := s.clock.Now()
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-s.disconnected:
+			wait = resetWindow
 		case <-s.machine.elected:
-		case <-s.clock.After(scanInterval):
+		case <-s.clock.After(wait):
+			wait = scanInterval
 		}
 		if s.clock.Since(began) > stallLimit {
 			continue

@@ -12,6 +12,13 @@ import (
 	"time"
 )
 
+const (
+	// resetWindow is the time within which all connections of a group close when a firewall or load balancer resets them.
+	resetWindow = 10 * time.Millisecond
+	// reconnectWait lets their Brokers notice that with the next heartbeat, and reconnect.
+	reconnectWait = 3 * time.Second
+)
+
 // session is the last heartbeat of one Broker.
 type session struct {
 	position
@@ -20,6 +27,7 @@ type session struct {
 	peer          uint64 // the connection of the heartbeat
 	received      time.Time
 	expires       time.Time // zero if that connection has closed earlier
+	closed        time.Time // when it has closed
 	graceEnds     time.Time // see mayBeCutOff; set at most once per heartbeat
 	alive         bool      // set in the result of liveness.of
 
@@ -38,11 +46,11 @@ func (s session) grace() time.Duration { return s.expires.Sub(s.received) / 2 }
 
 // mayBeCutOff reports whether a Broker may be silent only because this controller is cut off from its whole group, or has
 // just regained contact. A failover would then interrupt a master that works. A closed connection leaves no doubt,
-// except just after the partition, when the Broker replaces it.
+// except just after the partition, when the Broker replaces it, and when those of the whole group have closed together.
 func (all sessions) mayBeCutOff(id int64, now time.Time) bool {
 	s := all[id]
 	groupIsSilent := !s.expires.IsZero() && now.Sub(lastHeartbeat(all)) > s.grace()
-	return s.rocketd && (groupIsSilent || now.Before(s.graceEnds))
+	return s.rocketd && (groupIsSilent || now.Before(s.graceEnds) || now.Sub(s.closed) < resetWindow)
 }
 
 func lastHeartbeat[K comparable](group map[K]session) (last time.Time) {
@@ -100,12 +108,34 @@ func (l *liveness) disconnect(peer uint64, now time.Time) (found bool) {
 	for _, byKey := range l.groups {
 		for key, s := range byKey {
 			if s.peer == peer && now.Before(s.expires) {
-				s.expires, found = time.Time{}, true
+				s.expires, s.closed, found = time.Time{}, now, true
 				byKey[key] = s
+				awaitReconnects(byKey, now)
 			}
 		}
 	}
 	return found
+}
+
+// awaitReconnects starts the grace period if all remaining connections of a group, and more than one, have just closed.
+func awaitReconnects(group map[sessionKey]session, now time.Time) {
+	var reset []sessionKey
+	for key, s := range group {
+		if now.Before(s.expires) {
+			return
+		}
+		if now.Sub(s.closed) <= resetWindow {
+			reset = append(reset, key)
+		}
+	}
+	if len(reset) < 2 {
+		return
+	}
+	for _, key := range reset {
+		s := group[key]
+		s.graceEnds = now.Add(reconnectWait)
+		group[key] = s
+	}
 }
 
 // of returns the sessions of a group. Brokers of another cluster with the same broker name do not count.
