@@ -114,7 +114,7 @@ func timerFeature(timer *delay.Timer, master *atomic.Pointer[delay.Delivered]) r
 // popFeature has its progress in the consumer offsets.
 func (b *Broker) popFeature() replication.Feature {
 	f := replication.Feature{
-		Name: "pops", Recover: b.pops.Recover, Forget: byScan(b.pops.ForgetIf), Lead: b.pops.Reset, Return: b.pops.ReturnBuffered,
+		Name: "pops", Recover: b.pops.Recover, Forget: byScan(b.pops.ForgetIf), Lead: b.pops.Lead, Return: b.pops.ReturnBuffered,
 		QueueRestarted: b.rewindReaders(-1, b.pops.ReviveTopic), // the revive service commits the last processed offset
 	}
 	if b.timer != nil {

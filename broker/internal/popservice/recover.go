@@ -34,6 +34,17 @@ func (s *Service) logEnd() int64 { return s.store.Marks().Appended }
 func (s *Service) Recover() {
 	s.recoveredEnd = s.logEnd()
 	s.initReviveOffsets()
+	s.recoverOffsets()
+}
+
+// Lead prepares a slave that becomes acting master. It redelivers the checkpoints in its commit log, so it must not pop their
+// messages again.
+func (s *Service) Lead() {
+	s.Reset()
+	s.recoverOffsets()
+}
+
+func (s *Service) recoverOffsets() {
 	if s.timer == nil {
 		return
 	}
