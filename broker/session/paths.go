@@ -5,13 +5,15 @@
 
 package session
 
-// missedHeartbeatMs is a little more than the clients' heartbeat interval.
+import "rocketd/protocol"
+
+// missedHeartbeatMs is a little more than that client's heartbeat interval.
 const missedHeartbeatMs = 35_000
 
 // continueFrom takes over the times of the connection's previous heartbeat.
 func (c *Client) continueFrom(before Client) {
 	c.SinceMs = before.SinceMs
-	if c.LastSeenMs-before.LastSeenMs <= missedHeartbeatMs {
+	if c.Language != protocol.LangGo || c.LastSeenMs-before.LastSeenMs <= missedHeartbeatMs {
 		c.regularSinceMs = before.regularSinceMs
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"rocketd/protocol"
 )
 
 func (r *testGroup) beatThroughProxies(ids ...uint64) {
 	for _, id := range ids {
 		c := newClient(id, "same", r.nowMs)
-		c.Proxied = true
+		c.Proxied, c.Language = true, protocol.LangGo
 		r.Register("g", c, consumer("T"))
 		r.nowMs += 10
 	}
