@@ -226,20 +226,25 @@ func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen 
 	if seen != nil && s.predatesMove(key, queueID, offset) {
 		return
 	}
+	if o.setLocked(s, key, queueID, offset, seen) && o.slaveMode.Load() {
+		setIndexed(&o.keys, s.local, key, queueID, offset)
+	}
+}
+
+// setLocked stores a committed offset, and reports whether it has changed.
+func (o *Offsets) setLocked(s *offsetShard, key offsetKey, queueID int32, offset int64, seen *Seen) bool {
 	o.clearStartOffset(s, key, queueID)
 	delete(s.unused, key)
 	old, ok := s.stored.get(key, queueID)
 	if ok && (offset == old || seen != nil && offset < old && *seen != Seen{old, true}) {
-		return
+		return false
 	}
 	s.stored.set(key, queueID, offset)
 	if seen == nil || !s.mayBeBuffered(key, queueID, offset) {
 		o.endMove(s, key, queueID)
 	}
-	if o.slaveMode.Load() {
-		setIndexed(&o.keys, s.local, key, queueID, offset)
-	}
 	o.changed()
+	return true
 }
 
 // changed marks the table dirty. The caller holds the lock of the changed shard.

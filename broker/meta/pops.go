@@ -25,6 +25,16 @@ func (o *Offsets) SetPopsBefore(logEnd func() int64) {
 	o.popsBefore.Store(max(logEnd(), 1))
 }
 
+// ReplayPop is Commit for a pop that a master has served. A slave does not return that offset to the master, where a reset may
+// have followed.
+func (o *Offsets) ReplayPop(group, topic string, queueID int32, offset int64) {
+	key := offsetKey{topic: topic, group: group}
+	s := o.shard(key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o.setLocked(s, key, queueID, offset, nil)
+}
+
 // notePops is for a snapshot that a slave has only introduced. If the one that it last followed had no pops, recovery must
 // replay all checkpoints. If it has followed none, an offset reset may have undone the pops before the snapshot.
 func (o *Offsets) notePops(introduced *Committed) {

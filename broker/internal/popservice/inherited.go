@@ -56,12 +56,12 @@ func (s *Service) scanInherited() map[pop.Queue]int64 {
 	}
 	minute := s.nowMs() / minuteMs
 	first, end := s.inheritedRange(p.next)
-	for p.next = first; p.next < end; p.next++ {
-		phyOffset, _, tagsCode, ok := s.store.TagsCodeAt(message.TimerTopic, 0, p.next)
-		if !ok || tagsCode != checkpointTagsCode {
-			continue
+	p.next = end
+	for at := first; at < end; at++ {
+		c, readable := s.checkpointInTimer(at)
+		if !readable {
+			p.next = min(p.next, at)
 		}
-		c, _ := s.checkpointAt(phyOffset)
 		if c == nil {
 			continue
 		}
@@ -76,6 +76,19 @@ func (s *Service) scanInherited() map[pop.Queue]int64 {
 		lower(byQueue, key.Queue, offset)
 	}
 	return byQueue
+}
+
+// checkpointInTimer returns the checkpoint at an offset of the timer queue, or nil for another message.
+func (s *Service) checkpointInTimer(offset int64) (_ *pop.Checkpoint, readable bool) {
+	phyOffset, _, tagsCode, ok := s.store.TagsCodeAt(message.TimerTopic, 0, offset)
+	if !ok || tagsCode != checkpointTagsCode {
+		return nil, ok
+	}
+	m, err := s.store.Message(phyOffset)
+	if err != nil {
+		return nil, false
+	}
+	return s.ownCheckpoint(m), true
 }
 
 // inheritedRange returns the part of the timer queue, from an offset on, in which inherited checkpoints may be waiting.

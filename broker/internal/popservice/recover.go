@@ -41,6 +41,10 @@ func (s *Service) Recover() {
 // messages again.
 func (s *Service) Lead() {
 	s.Reset()
+	if err := s.store.AwaitFlush(context.Background(), s.logEnd()); err != nil { // saved offsets must not pass a checkpoint that can be lost
+		s.Log.Warn().Err(err).Msg("failed to flush the commit log; this acting master may repeat the master's last pops")
+		return
+	}
 	s.recoverOffsets()
 }
 
@@ -73,7 +77,7 @@ func (s *Service) recoverOffsets() {
 		// Without PopsBefore, as in a table from Java, a committed offset may come from a reset after the pop.
 		saved, known := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
 		if (!known || from > 0 && offset > saved) && !s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, offset) {
-			s.Offsets.Commit(q.Group, q.Topic, q.QueueID, offset)
+			s.Offsets.ReplayPop(q.Group, q.Topic, q.QueueID, offset)
 		}
 	}
 	if from > 0 || len(next) > 0 {
@@ -92,29 +96,29 @@ func (s *Service) enableRecovery() {
 	}
 }
 
-// checkpointAt returns the checkpoint at a commit log offset with its message flag, or nil unless it is for this Broker's messages.
-func (s *Service) checkpointAt(phyOffset int64) (_ *pop.Checkpoint, flag int32) {
-	m, err := s.store.Message(phyOffset)
-	if err != nil {
-		return nil, 0
-	}
+// ownCheckpoint decodes a checkpoint for this Broker's messages. It returns nil for any other message.
+func (s *Service) ownCheckpoint(m *message.Message) *pop.Checkpoint {
 	if target, _ := m.Property(message.PropRealTopic); target != s.ReviveTopic && m.Topic != s.ReviveTopic {
-		return nil, 0
+		return nil
 	}
 	var c pop.Checkpoint
 	if fastjson.Unmarshal(m.Body, &c) != nil || c.BrokerName != s.BrokerName || !s.isKnown(&c) {
-		return nil, 0
+		return nil
 	}
-	return &c, m.Flag
+	return &c
 }
 
 // replayPop raises a queue's offset in next if the record at phyOffset is the checkpoint of a pop at or after from.
 func (s *Service) replayPop(phyOffset, from int64, next map[pop.Queue]int64) {
-	c, flag := s.checkpointAt(phyOffset)
-	if c == nil || flag <= 0 || c.LogEnd < from {
+	m, err := s.store.Message(phyOffset)
+	if err != nil || m.Flag <= 0 {
 		return
 	}
-	q, end := pop.Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, c.StartOffset+int64(flag)
+	c := s.ownCheckpoint(m)
+	if c == nil || c.LogEnd < from {
+		return
+	}
+	q, end := pop.Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, c.StartOffset+int64(m.Flag)
 	if end <= next[q] {
 		return
 	}

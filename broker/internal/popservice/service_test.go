@@ -197,6 +197,20 @@ func TestARetryWhoseAckWasLostInACrashIsNotStoredAgain(t *testing.T) {
 	require.EqualValues(t, 4, retry("second"))
 }
 
+func TestAnActingMasterRecoversOffsetsWithoutReturningThem(t *testing.T) {
+	f := newFixture(t)
+	f.pop(false)
+	require.NoError(t, f.Groups.Put(protocol.NewGroupConfig("G")))
+	f.Offsets.Commit("G", "T", 0, 0) // as replicated before the pop
+	f.Offsets.SetPopsBefore(func() int64 { return 1 })
+	f.Offsets.BeginFollowing()
+	f.Role = actingMaster{}
+	f.Lead()
+	require.EqualValues(t, 2, f.committed())
+	require.Equal(t, f.logEnd(), f.store.Marks().Flushed)
+	require.Empty(t, f.Offsets.Ahead(new(meta.Committed)), "the master may have reset the offset")
+}
+
 type noAccounting struct{}
 
 func (noAccounting) BeforeStart(pop.Queue, int64)                   {}

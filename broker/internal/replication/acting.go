@@ -118,10 +118,10 @@ func (s *slave) updateMode(members map[int64]string) {
 		s.stopActing()
 	case !s.mode.is(acting):
 		s.applyFinalProgress()
-		if s.mode.set(acting) {
+		s.features.lead() // it uses the disk, and the master may return meanwhile
+		if !s.masterAlive() && s.mode.set(acting) {
 			s.Offsets.Lead()
 			s.leases.acted.Store(true)
-			s.features.lead()
 			s.Log.Warn().Bool("enableRemoteEscape", s.cfg.RemoteEscape).Msg("the master is offline, so this slave becomes the acting master")
 		}
 	}

@@ -37,7 +37,7 @@ type Feature struct {
 
 	// Cancels reports whether a record cancels a delivery. A slave that may act as master fsyncs it before it acknowledges it.
 	Cancels func(a store.Arrival) bool
-	// Lead runs when a slave becomes acting master.
+	// Lead runs before a slave becomes acting master.
 	Lead func()
 	// Return sends a returning master what this slave could not store while it was acting master.
 	Return func(ctx context.Context, master string) error
