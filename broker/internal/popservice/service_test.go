@@ -205,6 +205,9 @@ func TestAnActingMasterRecoversOffsetsWithoutReturningThem(t *testing.T) {
 	f.Offsets.SetPopsBefore(func() int64 { return 1 })
 	f.Offsets.BeginFollowing()
 	f.Role = actingMaster{}
+	stopped := make(chan error)
+	go func() { stopped <- f.store.Run(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-stopped) })
 	f.Lead()
 	require.EqualValues(t, 2, f.committed())
 	require.Equal(t, f.logEnd(), f.store.Marks().Flushed)
