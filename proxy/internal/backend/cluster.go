@@ -76,6 +76,7 @@ type Cluster struct {
 	routes    *loadingCache[*protocol.TopicRoute]
 
 	known      knownBrokers
+	conns      masterConns
 	lastRoutes *ttlcache.Cache[string, *protocol.TopicRoute] // the last result of fetchRoute, however old
 	poller     poller
 	closed     context.Context // canceled by Close
@@ -89,6 +90,7 @@ func NewCluster(cfg Config) *Cluster {
 		topics: newLoadingCache[[]Part](wall), groups: newLoadingCache[*protocol.GroupConfig](wall),
 		routes: newLoadingCache[*protocol.TopicRoute](wall), lastRoutes: ttlcache.New[string, *protocol.TopicRoute](wall, cacheTTL, maxCacheEntries),
 		known: knownBrokers{groups: map[string]*replicaGroup{}}, poller: poller{wake: notify.NewSignal()},
+		conns: masterConns{byAddr: map[string]*connHistory{}},
 	}
 	cl.closed, cl.markClosed = context.WithCancel(context.Background())
 	cl.shared = cl.NewClient(nil)
@@ -147,7 +149,7 @@ func (cl *Cluster) Handle(ctx context.Context, broker string, peer remoting.Peer
 // connect opens the connection for a client's request to the Broker at addr.
 func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoting.Peer, code int32) (string, CallFunc, error) {
 	client := cl.clientFor(peer, code == protocol.HeartBeat || code == protocol.LiteSubscriptionCtl)
-	conn, err := client.Peer(ctx, addr) // the dial has a timeout
+	conn, err := cl.Peer(ctx, client, broker, addr)
 	return addr, func(ctx context.Context, original *protocol.Command) (*protocol.Command, error) {
 		req := *original
 		req.Fields = slices.Clone(req.Fields)

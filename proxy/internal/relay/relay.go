@@ -38,6 +38,8 @@ type Cluster interface {
 	// Forward sends req through connect, and again after a failover if that cannot duplicate it.
 	Forward(ctx context.Context, broker string, req *protocol.Command, connect func(context.Context) (addr string, call callFunc, err error)) (*protocol.Command, error)
 	NewClient(callbacks *remoting.Mux) *remoting.Client
+	// Peer returns the connection of such a client to a Broker.
+	Peer(ctx context.Context, client *remoting.Client, broker, addr string) (remoting.Peer, error)
 }
 
 // callFunc sends a request over an open connection.

@@ -90,7 +90,7 @@ type link struct {
 func (se *session) connect(ctx context.Context, broker string, write bool) (l link, err error) {
 	l.broker = broker
 	if l.addr, err = se.server.addrOf(ctx, broker, write); l.addr != "" {
-		l.conn, err = se.brokers.Peer(ctx, l.addr)
+		l.conn, err = se.server.cfg.Cluster.Peer(ctx, se.brokers, broker, l.addr)
 	}
 	return l, err
 }
