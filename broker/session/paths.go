@@ -24,7 +24,7 @@ func (c Client) MovedTo(next Client) bool {
 	if !c.Proxied && !next.Proxied {
 		return false
 	}
-	if c.regularSinceMs == c.LastSeenMs { // a single heartbeat, which a Proxy may have replayed
+	if c.Language == protocol.LangGo && c.regularSinceMs == c.LastSeenMs { // a single heartbeat, which a Proxy may have replayed
 		return c.LastSeenMs < next.LastSeenMs
 	}
 	return c.LastSeenMs < next.regularSinceMs
