@@ -62,6 +62,7 @@ func TestAnAddedBrokerHoldsMessagesWhileItsScaleOutQueryFails(t *testing.T) {
 	require.Equal(t, "19 0 []", b.subscribe("A", 1).pulled(0), "the other members are unknown")
 	testkit.Eventually(t, func() bool { return b.pulled(0) == "0 2 [A]" }, "only B is held")
 
+	runStore(t, b.Broker) // a deletion waits for a flush
 	b.mustCall(protocol.DeleteTopicInBroker, "topic=T", "")
 	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
 	b.sendTags("C A B A")
