@@ -71,8 +71,12 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 		return nil, protocol.Errorf(protocol.SystemBusy, remoting.Overload)
 	}
 	topic, known := b.topics.Get(h.Topic)
-	if !known || message.IsRetryTopic(h.Topic) || b.store.MayWait(storedBytes(c, h)) {
+	forwarded := isForwardedDelivery(c.Request(), h)
+	if !known || forwarded || message.IsRetryTopic(h.Topic) || b.store.MayWait(storedBytes(c, h)) {
 		return nil, remoting.Detach(func() (any, error) {
+			if forwarded && wasRecalledIn(b.store, h) {
+				return &protocol.SendResult{}, nil
+			}
 			topic, err := b.topicForSend(cfg, h)
 			if err != nil {
 				return nil, err

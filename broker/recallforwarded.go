@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// recallforwarded.go: a Proxy that repeats a send can leave a scheduled message in two replica groups. If an acting master
+// forwards its copy to the group in which the message was recalled, that group drops it.
+
+package broker
+
+import (
+	"math"
+
+	"rocketd/internal/model/rpc"
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+	"rocketd/store"
+)
+
+// maxRecordsOfKey is how many records with a message's UNIQ_KEY are read.
+const maxRecordsOfKey = 64
+
+// isForwardedDelivery reports whether a send comes from the timer of an acting master.
+func isForwardedDelivery(req *protocol.Command, h *protocol.SendHeader) bool {
+	if req.Code != protocol.SendMessage {
+		return false
+	}
+	if _, forwarded := req.Field(rpc.ExtAwaitDisk); !forwarded {
+		return false
+	}
+	_, delivered := message.Property(h.Properties, message.PropTimerOutMs)
+	return delivered
+}
+
+// wasRecalledIn reports whether a store has the same send of a scheduled message, and its recall. In any doubt it returns false.
+func wasRecalledIn(s *store.Store, h *protocol.SendHeader) bool {
+	key, _ := message.Property(h.Properties, message.PropUniqKey)
+	tick, _ := message.Property(h.Properties, message.PropTimerOutMs)
+	found, _, _, err := s.QueryIndex(message.TimerTopic, key, maxRecordsOfKey, 0, math.MaxInt64)
+	if err != nil || key == "" {
+		return false
+	}
+	var sent, recalled bool
+	for _, phyOffset := range found {
+		m, err := s.Message(phyOffset)
+		if err != nil {
+			return false
+		}
+		topic, _ := m.Property(message.PropRealTopic)
+		due, _ := m.Property(message.PropTimerOutMs)
+		if m.UniqKey() != key || topic != h.Topic || due != tick {
+			continue
+		}
+		if target, isMarker := m.Property(message.PropTimerDelUniqKey); isMarker {
+			recalled = recalled || target == key
+		} else if m.BornTimestampMs == h.BornTimestampMs { // a producer that sends the message again sets a new time
+			sent = true
+		}
+	}
+	return sent && recalled
+}
