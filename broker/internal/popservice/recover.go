@@ -37,8 +37,8 @@ func (s *Service) Recover() {
 	s.recoverOffsets()
 }
 
-// Lead prepares a slave that becomes acting master. It redelivers the checkpoints in its commit log, so it must not pop their
-// messages again.
+// Lead prepares a slave that becomes acting master. It or the returning master redelivers the checkpoints in its commit log, so
+// it must not pop their messages again.
 func (s *Service) Lead() {
 	s.Reset()
 	if err := s.store.AwaitFlush(context.Background(), s.logEnd()); err != nil { // saved offsets must not pass a checkpoint that can be lost
