@@ -137,6 +137,7 @@ type checker struct {
 	*history.History
 	failures   []failure
 	byKind     map[history.Kind]ops
+	sendsOf    map[string]ops // by client
 	byID       map[string]*message
 	messages   []*message
 	violations []Violation
@@ -149,9 +150,13 @@ type checker struct {
 func newChecker(h *history.History) *checker {
 	c := &checker{History: h.Snapshot(), byKind: map[history.Kind]ops{}, byID: map[string]*message{}, reported: map[[2]string]bool{}}
 	c.counts, c.outages, c.views = NewCounts(), map[string][]outage{}, map[[2]string]*view{}
+	c.sendsOf = map[string]ops{}
 	c.classifyFaults()
 	for _, op := range c.Ops {
 		c.byKind[op.Kind] = append(c.byKind[op.Kind], op)
+		if op.Kind == history.Send {
+			c.sendsOf[op.Client] = append(c.sendsOf[op.Client], op)
+		}
 		m := c.byID[op.Subject]
 		if m == nil {
 			if op.Kind != history.Send && op.Kind != history.Deliver && op.Kind != history.Stored {

@@ -185,16 +185,17 @@ func (c *checker) mayUseDeadConnection(send *history.Op) bool {
 		if f.Effect != history.PowerLoss || send.Start < f.End || send.Start > f.End+keepAlive {
 			return false
 		}
-		earlier := c.byKind[history.Send].where(func(op *history.Op) bool {
-			return op.Start > f.End && op.End < send.Start && op.Client == send.Client && op.Server() == send.Server()
-		})
+		isEarlier := func(op *history.Op) bool {
+			return op.Start > f.End && op.End < send.Start && op.Server() == send.Server()
+		}
+		sends := c.sendsOf[send.Client]
 		if hostOf(f.Addr) == hostOf(send.Server()) {
-			return earlier == nil
+			return !sends.has(isEarlier)
 		}
 		masters := c.elections(f.Broker, 0, send.End)
 		isMasterAgain := isMaster(f) && (masters == nil || masters[len(masters)-1].Addr == f.Addr)
-		return isMasterAgain && cmp.Or(send.Queue.Broker, f.Broker) == f.Broker && !earlier.has(func(op *history.Op) bool {
-			return succeeded(op) && op.Queue.Broker == f.Broker
+		return isMasterAgain && cmp.Or(send.Queue.Broker, f.Broker) == f.Broker && !sends.has(func(op *history.Op) bool {
+			return isEarlier(op) && succeeded(op) && op.Queue.Broker == f.Broker
 		})
 	})
 }
