@@ -39,10 +39,10 @@ func (b *Broker) HostFor(client netip.Addr) string {
 // Guard returns the guard that authenticates and authorizes clients, or nil if access control is disabled.
 func (b *Broker) Guard() *access.Guard { return b.auth.Enforcer() }
 
-// withMetadata returns the current Broker or, while that is loading its metadata after a role change, the previous one.
+// withMetadata returns the current Broker or, while that is loading its metadata or has failed to start, the previous one.
 func (m *Member) withMetadata() *Broker {
 	b := m.current.Load()
-	if previous := m.lastReady.Load(); previous != nil && !b.lifecycle.opened.Load() && m.restarting.Load() {
+	if previous := m.lastReady.Load(); previous != nil && !b.lifecycle.opened.Load() {
 		return previous
 	}
 	return b
