@@ -7,6 +7,7 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -17,7 +18,6 @@ import (
 	"sync"
 	"time"
 
-	"rocketd/broker/pop"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/storage/archive"
@@ -143,14 +143,11 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
 		Tombstones:    b.topics.Removed,
 		Random:        func() int64 { return b.rand.Int64N(math.MaxInt64) },
-		Metadata: func() (map[string][]byte, error) {
-			oldestUnacked := b.pops.OldestUnacked()
+		Metadata: func(ctx context.Context) (map[string][]byte, error) {
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
-				OldestInflight: func(group, topic string, queueID int32) int64 {
-					return oldestUnacked(pop.Queue{Topic: topic, Group: group, QueueID: queueID})
-				},
-			}.Encode()
+				OldestUnacked: b.pops.OldestUnacked,
+			}.Encode(ctx)
 		},
 		CheckCurrent: func() error {
 			if !b.replication.AcceptsWrites() && b.replication.ConnectedMaster() == "" {

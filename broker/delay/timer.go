@@ -89,8 +89,9 @@ type Timer struct {
 	logger      zerolog.Logger
 	in, out     Counter
 	wake        notify.Signal // wakes Run when a message arrives
+	busy        chan struct{} // a lock whose wait can be canceled
 
-	// The fields in this block need no lock: Open sets them, and afterwards only Run uses them.
+	// Open sets the fields in this block, and afterwards Run uses them. It holds busy while it changes what WaitingFor reads.
 	wheel          *wheel
 	entries        *timerLog
 	readMs         int64              // all messages due before this time are delivered
@@ -134,7 +135,7 @@ func NewTimer(cfg TimerConfig, d TimerDeps) *Timer {
 	return &Timer{
 		cfg: cfg, precisionMs: precisionMs, fs: d.FS, log: d.Log, limits: d.Limits, clock: d.Clock, logger: d.Logger,
 		wake: notify.NewSignal(), wheel: newWheel(d.FS, path.Join(cfg.Root, "timerwheel"), precisionMs),
-		enqueued: map[int64]struct{}{}, in: d.Entered, out: d.Fired,
+		enqueued: map[int64]struct{}{}, in: d.Entered, out: d.Fired, busy: make(chan struct{}, 1),
 		open: map[int64]*openSlot{}, spawn: func(_ string, fn func()) { fn() },
 		index: d.Index, unrolled: unrolledList{fs: d.FS, name: path.Join(cfg.Root, "config", "timerunrolled")},
 	}
@@ -188,7 +189,9 @@ func (t *Timer) Run(ctx context.Context) error {
 	t.spawn = run.Spawn
 	backoff := minBackoff
 	for ctx.Err() == nil {
+		t.busy <- struct{}{}
 		wait, err := t.work(ctx)
+		<-t.busy
 		switch {
 		case errors.Is(err, errSync):
 			t.logger.Error().Err(err).Msg("timer stopped after an fsync failure: scheduled messages are not delivered until the Broker is restarted")
@@ -206,6 +209,8 @@ func (t *Timer) Run(ctx context.Context) error {
 			t.pacedSleep(ctx, wait)
 		}
 	}
+	t.busy <- struct{}{}
+	defer func() { <-t.busy }()
 	err := t.finishSlot(ctx)
 	if err != nil {
 		t.logger.Warn().Err(err).Msg("the timer stops in the middle of a slot; some scheduled messages may be delivered twice")

@@ -119,6 +119,35 @@ func TestRestoreRedeliversPopsFromBeforeARestart(t *testing.T) {
 	})
 }
 
+func TestRestoreHonorsAcksOnBothSidesOfARestart(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		popped := n.pop("maxMsgNums=4 invisibleTime=600000")
+		n.ack(popped, 0, 0)
+		n.pass(time.Second)
+		n.restart()
+		n.pass(time.Minute)
+		n.ack(popped, 0, 1)
+		n.loseDiskAndRestore()
+		require.Equal(t, n.bodies[2:3], n.bodiesIn(n.pop("maxMsgNums=1")))
+	})
+}
+
+func TestRestoreFindsAPopBehindManyFinishedOnes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.ack(n.pop("maxMsgNums=1 invisibleTime=600000"), 0, 0)
+		n.pop("maxMsgNums=1 invisibleTime=600000")
+		n.restart()
+		n.pass(time.Minute)
+		for offset := range int64(20) {
+			n.ack(n.pop("maxMsgNums=1 invisibleTime=5000"), 2+offset, 2+offset)
+		}
+		n.loseDiskAndRestore()
+		require.Equal(t, n.bodies[1:2], n.bodiesIn(n.pop("maxMsgNums=1")))
+	})
+}
+
 func TestRestoreKeepsTheStartOffsetOfAGroupWithoutACommit(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)

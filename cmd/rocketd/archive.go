@@ -173,7 +173,7 @@ func (a brokerArchive) printRestored(out io.Writer, r restore.Report) {
 		fmt.Fprintf(out, "Not recovered: messages and changes after %s, when %s last wrote to the archive\n", at(a.TimeMs), a.Broker)
 	}
 	fmt.Fprintln(out, "Not recovered: users and ACLs, lite topics, pending delayed and scheduled messages, open transactions")
-	fmt.Fprintln(out, "Not recovered: pending retries, and pops that a million timer records followed before a restart; reset a group to repeat them")
+	fmt.Fprintln(out, "Not recovered: pending retries; reset a group to repeat them")
 	fmt.Fprintf(out, "Restored %s with %d messages and the offsets of %d groups.\n", a.cfg.StorePathRootDir, messages, r.Groups)
 }
 

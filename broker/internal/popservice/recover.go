@@ -40,7 +40,8 @@ func (s *Service) Recover() {
 // Lead prepares a slave that becomes acting master. It or the returning master redelivers the checkpoints in its commit log, so
 // it must not pop their messages again.
 func (s *Service) Lead() {
-	s.Reset()
+	// The in-flight counts are stale, because another Broker has served the consumer groups.
+	s.inflight.ForgetIf(func(pop.Queue) bool { return true })
 	if err := s.store.AwaitFlush(context.Background(), s.logEnd()); err != nil { // saved offsets must not pass a checkpoint that can be lost
 		s.Log.Warn().Err(err).Msg("failed to flush the commit log; this acting master may repeat the master's last pops")
 		return

@@ -171,7 +171,7 @@ type Service struct {
 
 	queues          pop.Queues
 	inflight        pop.Flights
-	inherited       inheritedPops
+	unacked         unackedPops
 	watermark       reviveWatermark
 	changing        [64]sync.Mutex // by queue and offset: the retry of a stalled change of invisible time must replace it
 	orders          *pop.Orders
@@ -265,9 +265,6 @@ func (s *Service) ForgetIf(deleted func(group, topic string) bool) {
 		tally.DeleteFunc(func(labels []string) bool { return deleted(labels[0], labels[1]) })
 	}
 }
-
-// Reset forgets the in-flight counts, which are stale once another Broker has served the consumer groups.
-func (s *Service) Reset() { s.inflight.ForgetIf(func(pop.Queue) bool { return true }) }
 
 // RepairOrders drops the ordered POP state that no longer matches the group's offset or the queue.
 func (s *Service) RepairOrders() {

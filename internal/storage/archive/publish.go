@@ -83,7 +83,7 @@ func (a *Archive) publish(ctx context.Context) error {
 	if !changed && now.Sub(p.metadataAt) < a.metadataInterval() {
 		return nil
 	}
-	metadata, err := a.deps.Metadata()
+	metadata, err := a.deps.Metadata(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to encode the metadata for the archive: %w", err)
 	}

@@ -8,6 +8,7 @@ package restore
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 
 	"rocketd/broker/meta"
@@ -55,24 +56,46 @@ type Source struct {
 	Mappings func(map[string]*protocol.TopicConfig) map[string]fastjson.Raw
 	// IsSystem reports whether a topic's queues start again at 0 in a restored store.
 	IsSystem func(topic string) bool
-	// OldestInflight returns the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop commits its
-	// offset at once, and the archive lacks the checkpoint that would redeliver its messages.
-	OldestInflight func(group, topic string, queueID int32) int64
+	// OldestUnacked returns a function for the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop
+	// commits its offset at once, and the archive lacks the checkpoint that would redeliver its messages.
+	OldestUnacked func(context.Context) (func(group, topic string, queueID int32) int64, error)
+}
+
+// resumeOffsets returns where the groups resume after a restore.
+func (s Source) resumeOffsets(ctx context.Context, topics map[string]*protocol.TopicConfig) (offsetTable, error) {
+	committed := map[string]offsetTable{}
+	for topic := range topics {
+		if !s.IsSystem(topic) {
+			committed[topic] = s.Offsets.ResumeOffsets(topic)
+		}
+	}
+	oldestUnacked, err := s.OldestUnacked(ctx) // after the offsets, so that it has every pop that has advanced them
+	if err != nil {
+		return nil, err
+	}
+	offsets := offsetTable{}
+	for topic, groups := range committed {
+		for group, queues := range groups {
+			for id, offset := range queues {
+				offsets.set(topic+"@"+group, id, min(offset, oldestUnacked(group, topic, id)))
+			}
+		}
+	}
+	return offsets, nil
 }
 
 // Encode returns the metadata by kind. Equal metadata has equal bytes.
-func (s Source) Encode() (map[string][]byte, error) {
+func (s Source) Encode(ctx context.Context) (map[string][]byte, error) {
 	topics, _ := s.Topics.All()
 	groups, _ := s.Groups.All()
-	offsets, ends := offsetTable{}, offsetTable{}
+	offsets, err := s.resumeOffsets(ctx, topics)
+	if err != nil {
+		return nil, err
+	}
+	ends := offsetTable{}
 	for topic := range topics {
 		if s.IsSystem(topic) {
 			continue
-		}
-		for group, queues := range s.Offsets.ResumeOffsets(topic) {
-			for id, offset := range queues {
-				offsets.set(topic+"@"+group, id, min(offset, s.OldestInflight(group, topic, id)))
-			}
 		}
 		for _, id := range s.Store.Queues(topic) {
 			if _, end, _ := s.Store.QueueRange(topic, id); end > 0 {
@@ -89,7 +112,7 @@ func (s Source) Encode() (map[string][]byte, error) {
 	}
 	var modes bytes.Buffer
 	w := bufio.NewWriter(&modes)
-	err := errors.Join(s.Modes.Print(w), w.Flush())
+	err = errors.Join(s.Modes.Print(w), w.Flush())
 	encoded := map[string][]byte{kindModes: modes.Bytes()}
 	return encoded, errors.Join(err, encodeAll(encoded, tables))
 }
