@@ -76,7 +76,6 @@ type Cluster struct {
 	routes    *loadingCache[*protocol.TopicRoute]
 
 	known      knownBrokers
-	conns      masterConns
 	lastRoutes *ttlcache.Cache[string, *protocol.TopicRoute] // the last result of fetchRoute, however old
 	poller     poller
 	closed     context.Context // canceled by Close
@@ -90,7 +89,6 @@ func NewCluster(cfg Config) *Cluster {
 		topics: newLoadingCache[[]Part](wall), groups: newLoadingCache[*protocol.GroupConfig](wall),
 		routes: newLoadingCache[*protocol.TopicRoute](wall), lastRoutes: ttlcache.New[string, *protocol.TopicRoute](wall, cacheTTL, maxCacheEntries),
 		known: knownBrokers{groups: map[string]*replicaGroup{}}, poller: poller{wake: notify.NewSignal()},
-		conns: masterConns{byAddr: map[string]*connHistory{}},
 	}
 	cl.closed, cl.markClosed = context.WithCancel(context.Background())
 	cl.shared = cl.NewClient(nil)

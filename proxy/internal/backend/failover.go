@@ -19,6 +19,7 @@ import (
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/remoting"
 )
 
 const (
@@ -63,10 +64,11 @@ type master struct {
 	probe        sync.Once
 	probed       chan struct{} // closed when the probe has ended
 	responds     bool          // set before probed is closed
+	conns        olderConns
 }
 
 func newMaster(addr string) *master {
-	m := &master{addr: addr, probed: make(chan struct{})}
+	m := &master{addr: addr, probed: make(chan struct{}), conns: olderConns{beforeID: remoting.NewPeerID()}}
 	m.replaced, m.markReplaced = context.WithCancel(context.Background())
 	return m
 }

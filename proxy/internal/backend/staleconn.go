@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// staleconn.go: tests the old connections to a Broker that is master again. Its host may have rebooted, which an idle connection
+// staleconn.go: tests the old connections to a Broker that has become master. Its host may have rebooted, which an idle connection
 // notices only with its next write. If that were a send, its outcome would be unknown, and the Proxy could not repeat it.
 
 package backend
@@ -16,52 +16,35 @@ import (
 	"rocketd/remoting"
 )
 
-// masterConns finds the connections that an earlier master at the same address has served. Connection IDs only increase.
-type masterConns struct {
-	mu     sync.Mutex
-	byAddr map[string]*connHistory
+// olderConns has the connections that were open before the Proxy learned of a master.
+type olderConns struct {
+	beforeID uint64   // connection IDs only increase
+	tested   sync.Map // by ID
 }
 
-type connHistory struct {
-	master    *master
-	newest    uint64          // the highest ID so far
-	inherited uint64          // the highest ID before this master
-	tested    map[uint64]bool // among the inherited ones
-}
-
-// isUntested records that a connection is used for m, and reports whether it has to be tested first.
-func (c *masterConns) isUntested(m *master, id uint64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h := c.byAddr[m.addr]
-	if h == nil {
-		h = &connHistory{}
-		c.byAddr[m.addr] = h
+func (c *olderConns) needsTest(id uint64) bool {
+	if id > c.beforeID {
+		return false
 	}
-	if h.master != m {
-		h.master, h.inherited, h.tested = m, h.newest, map[uint64]bool{}
-	}
-	h.newest = max(h.newest, id)
-	return id <= h.inherited && !h.tested[id]
-}
-
-func (c *masterConns) markTested(m *master, id uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byAddr[m.addr].tested[id] = true
+	_, tested := c.tested.Load(id)
+	return !tested
 }
 
 // Peer returns a client's connection to a member of a replica group, and opens one if necessary.
 func (cl *Cluster) Peer(ctx context.Context, client *remoting.Client, broker, addr string) (remoting.Peer, error) {
 	conn, err := client.Peer(ctx, addr) // the dial has a timeout
 	m := cl.known.replaceableMaster(broker)
-	if err != nil || m == nil || m.addr != addr || !cl.conns.isUntested(m, conn.ID()) {
+	if err != nil || m == nil || m.addr != addr || !m.conns.needsTest(conn.ID()) {
 		return conn, err
 	}
 	own, cancel := clockwork.WithTimeout(access.AsItself(ctx), wall, probeTimeout)
 	defer cancel()
 	req := cl.sign(own, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil), "")
-	_, _ = conn.Call(own, req) // a reset closes the connection, and the client then opens another
-	cl.conns.markTested(m, conn.ID())
+	// A rebooted host resets the connection, and the client then opens another. A slow master must not delay every request, so a
+	// timeout completes the test too, unless it is the caller's.
+	_, _ = conn.Call(own, req)
+	if ctx.Err() == nil {
+		m.conns.tested.Store(conn.ID(), struct{}{})
+	}
 	return client.Peer(ctx, addr)
 }
