@@ -7,8 +7,9 @@ package broker
 
 import (
 	"math"
+	"slices"
 
-	"rocketd/internal/model/rpc"
+	"rocketd/broker/internal/replication"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -19,10 +20,7 @@ const maxRecordsOfKey = 64
 
 // isForwardedDelivery reports whether a send comes from the timer of an acting master.
 func isForwardedDelivery(req *protocol.Command, h *protocol.SendHeader) bool {
-	if req.Code != protocol.SendMessage {
-		return false
-	}
-	if _, forwarded := req.Field(rpc.ExtAwaitDisk); !forwarded {
+	if !replication.IsForwarded(req) {
 		return false
 	}
 	_, delivered := message.Property(h.Properties, message.PropTimerOutMs)
@@ -32,12 +30,11 @@ func isForwardedDelivery(req *protocol.Command, h *protocol.SendHeader) bool {
 // wasRecalledIn reports whether a store has the same send of a scheduled message, and its recall. In any doubt it returns false.
 func wasRecalledIn(s *store.Store, h *protocol.SendHeader) bool {
 	key, _ := message.Property(h.Properties, message.PropUniqKey)
-	tick, _ := message.Property(h.Properties, message.PropTimerOutMs)
 	found, _, _, err := s.QueryIndex(message.TimerTopic, key, maxRecordsOfKey, 0, math.MaxInt64)
 	if err != nil || key == "" {
 		return false
 	}
-	var sent, recalled bool
+	var sent, recalled []string // due times; with a relative delay, the forwarded copy can have another
 	for _, phyOffset := range found {
 		m, err := s.Message(phyOffset)
 		if err != nil {
@@ -45,14 +42,14 @@ func wasRecalledIn(s *store.Store, h *protocol.SendHeader) bool {
 		}
 		topic, _ := m.Property(message.PropRealTopic)
 		due, _ := m.Property(message.PropTimerOutMs)
-		if m.UniqKey() != key || topic != h.Topic || due != tick {
+		if m.UniqKey() != key || topic != h.Topic {
 			continue
 		}
-		if target, isMarker := m.Property(message.PropTimerDelUniqKey); isMarker {
-			recalled = recalled || target == key
-		} else if m.BornTimestampMs == h.BornTimestampMs { // a producer that sends the message again sets a new time
-			sent = true
+		if target, isMarker := m.Property(message.PropTimerDelUniqKey); target == key {
+			recalled = append(recalled, due)
+		} else if !isMarker && m.BornTimestampMs == h.BornTimestampMs { // a producer that sends the message again sets a new time
+			sent = append(sent, due)
 		}
 	}
-	return sent && recalled
+	return slices.ContainsFunc(sent, func(due string) bool { return slices.Contains(recalled, due) })
 }

@@ -30,6 +30,8 @@ func TestAForwardedCopyOfARecalledMessageIsDropped(t *testing.T) {
 		}
 		require.Equal(t, 1, forward("kept", "1"))
 		require.Equal(t, 1, forward("gone", "1"))
+		tick += "0"
+		require.Equal(t, 1, forward("gone", "1"), "a relative delay has ended later in the other group")
 		require.Equal(t, 2, forward("gone", "2"), "the producer has sent it again")
 	})
 }

@@ -14,14 +14,20 @@ import (
 // SendDurability is Durability for a send request. A forwarded message waits for the fsync and for a connected slave in every mode.
 func (m *Manager) SendDurability(req *protocol.Command) durable.For {
 	missing := m.Durability()
-	if req.Code != protocol.SendMessage {
-		return missing
-	}
-	if _, forwarded := req.Field(rpc.ExtAwaitDisk); !forwarded {
+	if !IsForwarded(req) {
 		return missing
 	}
 	if m.ha.CopiedTo(m.maxOffset()-m.Settings().HAMaxGapNotInSync) > 0 { // a slave that is being rebuilt must not stop the deliveries
 		missing |= durable.Slaves
 	}
 	return missing | durable.Disk
+}
+
+// IsForwarded reports whether a request is a send by which another Broker passes on a message.
+func IsForwarded(req *protocol.Command) bool {
+	if req.Code != protocol.SendMessage {
+		return false
+	}
+	_, forwarded := req.Field(rpc.ExtAwaitDisk)
+	return forwarded
 }
