@@ -119,6 +119,7 @@ func (b *Broker) onDrain() {
 	b.replication.Drain()
 	if b.gate != nil {
 		b.gate.Drain()
+		b.cluster.Drain()
 	}
 }
 

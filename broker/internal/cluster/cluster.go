@@ -57,11 +57,16 @@ type Client struct {
 	queues *ttlcache.Cache[string, []Queue] // caches each topic's writable queues on other masters
 
 	overdue *ttlcache.Cache[forwardKey, <-chan error]
+
+	draining context.Context // canceled by Drain
+	drain    context.CancelFunc
 }
 
 // New returns a client. It does no I/O.
 func New(deps Deps) *Client {
+	draining, drain := context.WithCancel(context.Background())
 	return &Client{
+		draining: draining, drain: drain,
 		deps: deps, queues: ttlcache.New[string, []Queue](deps.Clock, routeTTL, maxRoutes),
 		overdue: ttlcache.New[forwardKey, <-chan error](deps.Clock, overdueTTL, maxOverdue),
 	}
@@ -73,7 +78,7 @@ func (c *Client) Remoting() *remoting.Client { return c.deps.Remoting }
 // Call sends a request and returns the response if it is a success. An error response becomes an error that
 // rpc.Rejected recognizes; a handler that returns this error passes the response code on to its own client.
 func (c *Client) Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error) {
-	ctx, cancel := clockwork.WithTimeout(ctx, c.deps.Clock, Timeout)
+	ctx, cancel := WithTimeouts(ctx, c.draining, c.deps.Clock, Timeout, DrainTimeout)
 	defer cancel()
 	resp, err := rpc.Check(c.deps.Remoting.Call(ctx, addr, req))
 	if rpc.Rejected(err) {
@@ -90,7 +95,7 @@ func (c *Client) Route(ctx context.Context, topic string) (*protocol.TopicRoute,
 // Relay sends req to another Broker and makes its response, successful or not, the response of call. longPoll is how
 // long that Broker may hold the request.
 func (c *Client) Relay(ctx context.Context, call *remoting.Call, addr string, req *protocol.Command, longPoll time.Duration) error {
-	ctx, cancel := clockwork.WithTimeout(ctx, c.deps.Clock, longPoll+Timeout)
+	ctx, cancel := WithTimeouts(ctx, c.draining, c.deps.Clock, longPoll+Timeout, DrainTimeout)
 	defer cancel()
 	resp, err := c.deps.Remoting.Call(ctx, addr, req)
 	if err == nil {

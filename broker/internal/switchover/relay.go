@@ -16,6 +16,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/access"
+	"rocketd/broker/internal/cluster"
 	"rocketd/internal/base/run"
 	"rocketd/internal/cluster/clientrelay"
 	"rocketd/protocol"
@@ -27,9 +28,6 @@ const (
 	requestTimeout = 15 * time.Second
 	// pollTimeout exceeds the longest long poll.
 	pollTimeout = 10*time.Minute + requestTimeout
-	// drainTimeout is the age up to which a stopping slave waits for the response to a relayed write. A master that is
-	// changing its role rejects the write only after its restart.
-	drainTimeout = time.Second
 )
 
 var (
@@ -153,16 +151,12 @@ func (g *Gate) deliver(ctx context.Context, s *session, r *clientrelay.Request, 
 }
 
 func (g *Gate) call(ctx context.Context, master remoting.Peer, r *clientrelay.Request, poll bool) (*protocol.Command, error) {
-	timeout, grace, began := requestTimeout, drainTimeout, g.Clock.Now()
+	timeout, grace := requestTimeout, cluster.DrainTimeout
 	if poll {
 		timeout, grace = pollTimeout, 0
 	}
-	ctx, cancel := clockwork.WithTimeout(ctx, g.Clock, timeout)
+	ctx, cancel := cluster.WithTimeouts(ctx, g.draining, g.Clock, timeout, grace)
 	defer cancel()
-	defer context.AfterFunc(g.draining, func() {
-		run.Sleep(ctx, g.Clock, grace-g.Clock.Since(began))
-		cancel()
-	})()
 	return master.Call(ctx, g.forMaster(r))
 }
 
