@@ -47,7 +47,7 @@ var replicationLedger = []Entry{
 		"With an elected master, a slave relays the requests of producers and consumers to the master and registers its idle clients there. " +
 			"Requests wait up to 2 s during a failover. For 35 s after its start, a master serves a Java client's pulls of a tag subscription before " +
 			"the first heartbeat. Apache RocketMQ rejects these requests. In its first minute, a slave that is not in sync rejects lookups of queue " +
-			"offsets; Apache RocketMQ returns outdated ones.",
+			"offsets and groups; Apache RocketMQ returns outdated ones.",
 		"Clients would fail or stall until their next route refresh or heartbeat, for up to 30 s.", nil},
 	{"ha-deletions", "replication", Deliberate,
 		"A fixed master applies the deletion of a topic or group, but returns FLUSH_SLAVE_TIMEOUT unless every rocketd slave of its last 10 minutes " +
