@@ -36,12 +36,14 @@ func (c *conn) Call(ctx context.Context, req *protocol.Command) (*protocol.Comma
 		c.forget(opaque)
 		return nil, c.callError(req, ctx.Err())
 	case <-c.done:
-		select {
-		case resp := <-waiter: // the response arrived just before the close
-			return resp, nil
-		default:
-			return nil, c.callError(req, ErrClosed)
-		}
+	case <-c.drainBegan: // nobody reads the response, and the drain may be waiting for the caller
+	}
+	c.forget(opaque)
+	select {
+	case resp := <-waiter: // the response arrived just before the close
+		return resp, nil
+	default:
+		return nil, c.callError(req, ErrClosed)
 	}
 }
 

@@ -129,3 +129,21 @@ func (c *conn) serveReplay() {
 	}
 	c.replay = nil
 }
+
+// dropStalledWriters closes, after a second, the connections whose current write has made no progress. All retained connections
+// wait for the end of the drain, so a peer that does not read must not delay it.
+func (w *monitor) dropStalledWriters() *time.Timer {
+	writing := map[*conn]int64{}
+	for _, c := range w.all() {
+		if since := c.writeSince.Load(); since != 0 {
+			writing[c] = since
+		}
+	}
+	return time.AfterFunc(time.Second, func() {
+		for c, since := range writing {
+			if c.writeSince.Load() == since {
+				_ = rawConn(c.nc).Close() // without lingering; the failed write then ends the connection
+			}
+		}
+	})
+}
