@@ -38,6 +38,9 @@ const (
 	acceptPause = time.Second
 	// shutdownTimeout is how long a stopping master waits for its slaves to catch up.
 	shutdownTimeout = 3 * time.Second
+	// electedShutdownTimeout replaces it for an elected master. Slaves get the rest from its successor, and its clients wait for its
+	// change of role.
+	electedShutdownTimeout = 500 * time.Millisecond
 	// writeBytes is the size of one write, which consists of chunks of haTransferBatchSize. With a quarter of this
 	// size, sending a backlog costs the master a third more CPU time.
 	writeBytes = 1 << 20
@@ -203,9 +206,13 @@ func (m *Master) Serve(ctx context.Context, l net.Listener) error {
 	return g.Wait()
 }
 
-// awaitCaughtUp waits up to shutdownTimeout until all slaves have the whole commit log.
+// awaitCaughtUp waits for a limited time until all slaves have the whole commit log.
 func (m *Master) awaitCaughtUp() {
-	timer := m.clock.NewTimer(shutdownTimeout)
+	timeout := shutdownTimeout
+	if m.epoch != 0 {
+		timeout = electedShutdownTimeout
+	}
+	timer := m.clock.NewTimer(timeout)
 	defer timer.Stop()
 	end := m.log.Marks().Appended
 	for slices.ContainsFunc(*m.slaves.Load(), func(r *replica) bool { return r.ackOffset.Load() < end }) {
