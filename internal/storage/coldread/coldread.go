@@ -6,7 +6,11 @@
 // Java relies on the kernel's readahead.
 package coldread
 
-import "github.com/jonboulle/clockwork"
+import (
+	"sync"
+
+	"github.com/jonboulle/clockwork"
+)
 
 const (
 	// maxMergedGap is the longest gap between two records that one request reads through. A cloud volume transfers 10 to 60 KiB
@@ -50,6 +54,7 @@ type Reader struct {
 	window    window
 	footprint footprint
 	catchUp   catchUp
+	running   sync.Map // the Range of each request in flight
 }
 
 // New returns a Reader that keeps about cacheBytes of what it has read in the page cache.
@@ -127,9 +132,19 @@ func (c *Reader) plan(requests, records []Range, mode ReadAhead) []Range {
 			requests = appendRequests(requests, withReadAhead(r))
 		} else {
 			c.log.Load(r)
+			c.startReadAhead(r.End)
 		}
 	}
 	return requests
+}
+
+// startReadAhead adds parallel requests to the kernel's readahead, whose default of 128 KiB leaves a cloud volume half idle. They are
+// aligned, so that the calls of several consumers do not split them.
+func (c *Reader) startReadAhead(from int64) {
+	from = roundUp(from, requestBytes)
+	for _, request := range appendRequests(nil, Range{from, from + 2*aheadBytes}) {
+		c.log.StartRead(request)
+	}
 }
 
 func (c *Reader) account(r Range) {
@@ -141,19 +156,33 @@ func (c *Reader) account(r Range) {
 // read keeps as many requests in flight as the window allows. It waits for the window only with none in flight, so readers
 // cannot deadlock.
 func (c *Reader) read(requests []Range) {
-	var started []Range
+	var started, ofOthers []Range
 	for len(requests)+len(started) > 0 {
 		if len(requests) == 0 || !c.window.acquire(len(started) == 0) {
 			c.log.Load(started[0])
+			c.running.Delete(started[0])
 			c.window.release()
 			started = started[1:]
 			continue
 		}
-		for len(requests) > 1 && c.log.Cached(requests[0]) { // another consumer has read it meanwhile
-			requests = requests[1:]
+		// Consumers of a dense backlog want the same data. Their repeated requests must not fill the window.
+		for ; len(requests) > 0; requests = requests[1:] {
+			if _, running := c.running.Load(requests[0]); running {
+				ofOthers = append(ofOthers, requests[0])
+			} else if !c.log.Cached(requests[0]) {
+				break
+			}
+		}
+		if len(requests) == 0 {
+			c.window.release()
+			continue
 		}
 		c.log.StartRead(requests[0])
+		c.running.Store(requests[0], struct{}{})
 		started, requests = append(started, requests[0]), requests[1:]
+	}
+	for _, r := range ofOthers {
+		c.log.Load(r)
 	}
 }
 

@@ -250,3 +250,24 @@ func TestArchiveReadsASegmentOnce(t *testing.T) {
 		require.Less(t, v.bytes, int64(segmentBytes+2*kernelReadAhead))
 	})
 }
+
+func TestConsumersOfTheSameDataLeaveTheWindowToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, v := newReader(100_000, 1<<30)
+		var consumers sync.WaitGroup
+		for range maxWindow {
+			consumers.Go(func() {
+				c.PageIn([]Range{{0, recordBytes}}, Never)
+				if !v.Cached(Range{0, recordBytes}) {
+					t.Error("PageIn has returned before the record was read")
+				}
+			})
+			synctest.Wait()
+		}
+		began := time.Now()
+		c.PageIn([]Range{{1 << 20, 1<<20 + recordBytes}}, Never)
+		took := time.Since(began)
+		consumers.Wait()
+		require.Less(t, took, 2*latency)
+	})
+}
