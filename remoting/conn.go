@@ -99,6 +99,7 @@ type conn struct {
 	parked      atomic.Int64  // how many of the open requests are parked
 	parkedBytes atomic.Int64  // header bytes of the parked requests
 	refs        atomic.Int64  // reference count of goroutines; the last one runs OnClose
+	chunks      atomic.Uint32 // counts the chunks whose write has begun
 	draining    atomic.Bool   // shutdown: stop reading, and finish the requests already read
 	readDone    atomic.Bool   // the reader has stopped: close when everything is written
 

@@ -130,20 +130,27 @@ func (c *conn) serveReplay() {
 	c.replay = nil
 }
 
-// dropStalledWriters closes, after a second, the connections whose current write has made no progress. All retained connections
-// wait for the end of the drain, so a peer that does not read must not delay it.
-func (w *monitor) dropStalledWriters() *time.Timer {
-	writing := map[*conn]int64{}
-	for _, c := range w.all() {
-		if since := c.writeSince.Load(); since != 0 {
-			writing[c] = since
+// maxDrainStall is how long a write may make no progress while retained connections wait for the end of the drain.
+const maxDrainStall = time.Second
+
+// awaitDrained is awaitEmpty. If another Server follows, it closes the connections whose peers do not read.
+func (w *monitor) awaitDrained(grace time.Duration) bool {
+	for ; w.retainer != nil && grace > maxDrainStall; grace -= maxDrainStall {
+		writing := map[*conn]uint32{}
+		for _, c := range w.all() {
+			if chunk := c.chunks.Load(); c.writeSince.Load() != 0 {
+				writing[c] = chunk
+			}
 		}
-	}
-	return time.AfterFunc(time.Second, func() {
-		for c, since := range writing {
-			if c.writeSince.Load() == since {
+		if w.awaitEmpty(maxDrainStall) {
+			return true
+		}
+		for c, chunk := range writing {
+			if c.writeSince.Load() != 0 && c.chunks.Load() == chunk {
+				c.expire(c.nc, c.remote, "peer does not read")
 				_ = rawConn(c.nc).Close() // without lingering; the failed write then ends the connection
 			}
 		}
-	})
+	}
+	return w.awaitEmpty(grace)
 }

@@ -166,11 +166,8 @@ func (s *Server) shutdown(w *monitor) {
 	if s.reading.Add(-1) == 0 && s.hooks.OnDrain != nil {
 		s.hooks.OnDrain()
 	}
-	if w.retainer != nil {
-		defer w.dropStalledWriters().Stop()
-	}
 	grace := time.Duration(s.cfg.DrainTimeoutMs) * time.Millisecond
-	if w.awaitEmpty(grace) {
+	if w.awaitDrained(grace) {
 		return
 	}
 	closed := 0

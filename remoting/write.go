@@ -193,19 +193,24 @@ func (c *conn) drop(o *outbox) {
 	c.unhold(size)
 }
 
+func (c *conn) beginChunk() {
+	c.chunks.Add(1)
+	c.writeSince.Store(c.monitor.now.Load())
+}
+
 // write sends an outbox in chunks, so that the write timeout applies to each chunk rather than to the whole.
 func (c *conn) write(o *outbox) error {
 	defer func() {
 		c.lastWrite.Store(c.monitor.now.Load())
 		c.writeSince.Store(0)
 	}()
-	c.writeSince.Store(c.monitor.now.Load())
+	c.beginChunk()
 	if len(o.splices) == 0 && len(o.buf) <= writeStep {
 		_, err := c.socket.Write(o.buf[o.sent:])
 		return err
 	}
 	for v := o.gather(); len(v) > 0; {
-		c.writeSince.Store(c.monitor.now.Load())
+		c.beginChunk()
 		var err error
 		if v, err = c.writePiece(o, v); err != nil {
 			return err
