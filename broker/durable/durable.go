@@ -55,7 +55,6 @@ type Sends struct {
 	waiting      []send // the waiting sends, oldest first
 	least        need   // the lowest slave count and the lowest offset that any send waits for
 	timerRunning bool   // the timer that expires waiting sends is running
-	gaveUp       bool
 }
 
 // need is a replication requirement: how many slaves must have acknowledged which offset. The zero value is none.
@@ -126,9 +125,6 @@ func (s *Sends) Add(call *remoting.Call, header any, endOffset int64, missing Fo
 	now := s.clock.Now()
 	_, awaitsDisk := call.Request().Field(rpc.ExtAwaitDisk)
 	s.mu.Lock()
-	if s.gaveUp {
-		defer s.GiveUp()
-	}
 	defer s.mu.Unlock()
 	s.waiting = append(s.waiting, send{call, header, endOffset, now, missing, slaves, protocol.Success, awaitsDisk})
 	s.least.lower(&s.waiting[len(s.waiting)-1])
@@ -152,13 +148,8 @@ func (s *Sends) Flushed(flushed int64, err error) {
 	})
 }
 
-// GiveUp ends all current and later waits for slaves as timed out. Call it when replication has stopped for good.
-func (s *Sends) GiveUp() {
-	s.mu.Lock()
-	s.gaveUp = true
-	s.mu.Unlock()
-	s.update(func(x *send) { x.timeOut(Slaves) })
-}
+// GiveUp ends all waits for slaves as timed out. Call it when replication has stopped for good.
+func (s *Sends) GiveUp() { s.update(func(x *send) { x.timeOut(Slaves) }) }
 
 // Copied completes the waits that the slaves' acknowledgements cover. ackOffset(n) returns the offset that n slaves
 // have. It does not block.

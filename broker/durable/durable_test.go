@@ -52,24 +52,6 @@ func TestAForwardedMessageIsAcknowledgedOnlyAfterItsFsync(t *testing.T) {
 	}
 }
 
-func TestASendAfterGiveUpDoesNotWaitForSlaves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := New(clockwork.NewRealClock(), 1, func() Timeouts { return Timeouts{Disk: time.Second, Slaves: time.Second} })
-		park := func(_ context.Context, call *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
-			s.Add(call, nil, 1, Slaves, 1)
-			return nil, remoting.Parked
-		}
-		mux := remoting.NewMux(zerolog.Nop())
-		remoting.Handle(mux, protocol.SendMessage, remoting.NewLane("send", 1, false), park)
-		s.GiveUp()
-		began := time.Now()
-		resp, err := mux.Handle(t.Context(), nil, protocol.NewRequest[protocol.Empty](protocol.SendMessage, nil))
-		require.NoError(t, err)
-		require.Equal(t, protocol.FlushSlaveTimeout, resp.Code)
-		require.Zero(t, time.Since(began))
-	})
-}
-
 // While a slave is stalled, the cost of a send does not grow with the number of waiting sends.
 func BenchmarkSendsBehindASlave(b *testing.B) {
 	for _, waiting := range []int{100, 10_000} {

@@ -72,13 +72,16 @@ func New(deps Deps) *Client {
 	}
 }
 
+// Drain shortens the timeout of running and later requests to clientrelay.DrainTimeout.
+func (c *Client) Drain() { c.drain() }
+
 // Remoting returns the connections to NameServers and other Brokers.
 func (c *Client) Remoting() *remoting.Client { return c.deps.Remoting }
 
 // Call sends a request and returns the response if it is a success. An error response becomes an error that
 // rpc.Rejected recognizes; a handler that returns this error passes the response code on to its own client.
 func (c *Client) Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error) {
-	ctx, cancel := WithTimeouts(ctx, c.draining, c.deps.Clock, Timeout, DrainTimeout)
+	ctx, cancel := clientrelay.WithTimeouts(ctx, c.draining, c.deps.Clock, Timeout, clientrelay.DrainTimeout)
 	defer cancel()
 	resp, err := rpc.Check(c.deps.Remoting.Call(ctx, addr, req))
 	if rpc.Rejected(err) {
@@ -95,7 +98,7 @@ func (c *Client) Route(ctx context.Context, topic string) (*protocol.TopicRoute,
 // Relay sends req to another Broker and makes its response, successful or not, the response of call. longPoll is how
 // long that Broker may hold the request.
 func (c *Client) Relay(ctx context.Context, call *remoting.Call, addr string, req *protocol.Command, longPoll time.Duration) error {
-	ctx, cancel := WithTimeouts(ctx, c.draining, c.deps.Clock, longPoll+Timeout, DrainTimeout)
+	ctx, cancel := clientrelay.WithTimeouts(ctx, c.draining, c.deps.Clock, longPoll+Timeout, clientrelay.DrainTimeout)
 	defer cancel()
 	resp, err := c.deps.Remoting.Call(ctx, addr, req)
 	if err == nil {

@@ -8,6 +8,7 @@ package position
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -102,6 +103,9 @@ func (r *groupRound) otherMasters(ctx context.Context, q *groupQuery) (masters m
 	for _, addr := range r.nameServers {
 		var route protocol.TopicRoute
 		err = r.call(ctx, addr, req, &route)
+		if errors.Is(err, context.Canceled) { // the Broker is stopping, and this NameServer may know more
+			return nil, err
+		}
 		responded = responded || err == nil || rpc.Rejected(err, protocol.TopicNotExist)
 		for _, other := range route.BrokerDatas {
 			if other.BrokerName != r.deps.BrokerName {

@@ -342,7 +342,10 @@ func (m *Manager) ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOff
 		}
 	}
 	if waitFor&durable.Slaves != 0 {
-		m.onAck() // the slaves may have acknowledged endOffset already
+		m.onAck()        // the slaves may have acknowledged endOffset already
+		if m.Deposed() { // WatchEpoch may have given up before Add
+			m.Pending.GiveUp()
+		}
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/access"
-	"rocketd/broker/internal/cluster"
 	"rocketd/internal/base/run"
 	"rocketd/internal/cluster/clientrelay"
 	"rocketd/protocol"
@@ -151,11 +150,11 @@ func (g *Gate) deliver(ctx context.Context, s *session, r *clientrelay.Request, 
 }
 
 func (g *Gate) call(ctx context.Context, master remoting.Peer, r *clientrelay.Request, poll bool) (*protocol.Command, error) {
-	timeout, grace := requestTimeout, cluster.DrainTimeout
+	timeout, grace := requestTimeout, clientrelay.DrainTimeout
 	if poll {
 		timeout, grace = pollTimeout, 0
 	}
-	ctx, cancel := cluster.WithTimeouts(ctx, g.draining, g.Clock, timeout, grace)
+	ctx, cancel := clientrelay.WithTimeouts(ctx, g.draining, g.Clock, timeout, grace)
 	defer cancel()
 	return master.Call(ctx, g.forMaster(r))
 }

@@ -2,7 +2,7 @@
 
 // drain.go: a Broker changes its role only after its handlers have returned, so they must not keep waiting for a server that is down.
 
-package cluster
+package clientrelay
 
 import (
 	"context"
@@ -17,10 +17,7 @@ import (
 // role rejects a write only after its restart.
 const DrainTimeout = time.Second
 
-// Drain shortens the timeout of running and later requests to DrainTimeout.
-func (c *Client) Drain() { c.drain() }
-
-// WithTimeouts returns a context that ends after timeout or, once draining has ended, at the age of drainTimeout.
+// WithTimeouts returns a context that ends after timeout or, once draining is canceled, at the age of drainTimeout.
 func WithTimeouts(ctx, draining context.Context, clock clockwork.Clock, timeout, drainTimeout time.Duration) (context.Context, context.CancelFunc) {
 	began := clock.Now()
 	ctx, cancel := clockwork.WithTimeout(ctx, clock, timeout)
