@@ -7,6 +7,8 @@
 package position
 
 import (
+	"math"
+
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -17,6 +19,9 @@ type puller struct {
 	peerID uint64
 }
 
+// anyPeer stands for any connection. No connection has this ID.
+const anyPeer = math.MaxUint64
+
 // notePull records a pull that was not moved, while the loss is recent.
 func (l *loss) notePull(r queueReader, peerID uint64) {
 	if !l.persistent.Load() {
@@ -25,7 +30,8 @@ func (l *loss) notePull(r queueReader, peerID uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.recent && !l.pullers[puller{r, peerID}] && len(l.pullers) < maxLossReaders {
-		l.pullers[puller{r.clone(), peerID}] = true
+		r = r.clone()
+		l.pullers[puller{r, peerID}], l.pullers[puller{r, anyPeer}] = true, true
 	}
 }
 
@@ -57,6 +63,22 @@ func (t *Tracker) PredatesLoss(peerID uint64, h *protocol.UpdateConsumerOffsetHe
 	return !pulledHere && fromConsumer()
 }
 
+// pullPredatesLoss is PredatesLoss for the commit in a push consumer's pull. The consumer has owned the queue before the loss, and
+// returns after another member has pulled it.
+func (t *Tracker) pullPredatesLoss(r queueReader, peerID uint64, h *protocol.PullHeader) bool {
+	if !t.loss.persistent.Load() || h.SysFlag&protocol.PullFlagCommitOffset == 0 {
+		return false
+	}
+	recent, pulledHere := t.loss.pulledOver(r, peerID)
+	if !recent || pulledHere || t.isPullConsumer(h) || isProxiedBroadcast(h) {
+		return false
+	}
+	_, pulledElsewhere := t.loss.pulledOver(r, anyPeer)
+	committed, _ := t.deps.Offsets.Query(r.reader, r.topic, r.queueID)
+	_, hasPullOffset := t.deps.Offsets.QueryPull(r.reader, r.topic, r.queueID)
+	return pulledElsewhere && hasPullOffset && h.QueueOffset > committed && !t.deps.ReadsFromSlave(r.reader, t.deps.LogStart())
+}
+
 // LimitsCommits reports whether CommitLimit applies to a group in a queue. fromConsumer is false if the commit may come
 // from a tool, which is free to set the offset of a group that has never pulled.
 func (t *Tracker) LimitsCommits(group, topic string, queueID int32, fromConsumer func() bool) bool {
@@ -80,7 +102,19 @@ func (t *Tracker) CommitLimit(group, topic string, queueID int32) (limit int64, 
 		return 0, false
 	}
 	start, _ := t.deps.Offsets.Beginning(group, topic, queueID)
-	limit = max(start, t.store.OffsetFrom(topic, queueID, logEnd))
+	limit = max(start, min(t.store.OffsetFrom(topic, queueID, logEnd), t.overlapLimit(queueReader{group, topic, queueID})))
 	committed, _ := t.deps.Offsets.Query(group, topic, queueID)
 	return limit, committed <= limit // an admin or a POP consumer may have moved the group on
+}
+
+// overlapLimit keeps the limit of PredatesLoss across another loss. The pull of one member between two losses says nothing about a
+// member that has missed both. It may block on the disk.
+func (t *Tracker) overlapLimit(r queueReader) int64 {
+	logEnd, overlap := t.loss.firstOverlapping()
+	committed, hasCommitted := t.deps.Offsets.Query(r.reader, r.topic, r.queueID)
+	if !overlap || !hasCommitted || t.IsBroadcasting(r.reader) {
+		return math.MaxInt64
+	}
+	pulled, _ := t.deps.Offsets.QueryPull(r.reader, r.topic, r.queueID)
+	return max(committed, pulled, t.store.OffsetFrom(r.topic, r.queueID, logEnd))
 }

@@ -51,6 +51,9 @@ func (t *Tracker) rewindGroup(peerID uint64, h *protocol.PullHeader) (int64, boo
 	}
 	logEnd, recent, lost := t.loss.firstUnseen(r)
 	firstNew := t.store.OffsetFrom(r.topic, r.queueID, logEnd)
+	if h.SysFlag&protocol.PullFlagCommitOffset != 0 {
+		firstNew = min(firstNew, t.overlapLimit(r))
+	}
 	committed, hasCommitted := offsets.Query(r.reader, r.topic, r.queueID)
 	start, begun := offsets.Beginning(r.reader, r.topic, r.queueID)
 	_, pulled := offsets.QueryPull(r.reader, r.topic, r.queueID)

@@ -60,6 +60,7 @@ type loss struct {
 	count   int                 // the number of losses
 	logEnds []int64             // the end of the commit log after each of the latest losses, oldest first
 	recent  bool                // the Broker has not run for reconnectTime since the last loss
+	overlap bool                // the previous loss was still recent at the last one; not saved
 	seen    map[queueReader]int // count when the consumer last had a valid offset
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
@@ -93,6 +94,7 @@ func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	if l.logEnds = append(l.logEnds, logEnd); len(l.logEnds) > maxLosses {
 		l.logEnds = slices.Delete(l.logEnds, 1, 2)
 	}
+	l.overlap = l.recent
 	l.count, l.recent, l.pullers = l.count+1, true, map[puller]bool{}
 	l.setMasterCopy(lossFile{})
 	l.lostTail.Store(true)
@@ -227,6 +229,16 @@ func (l *loss) firstUnseen(r queueReader) (logEnd int64, recent, lost bool) {
 		return 0, false, false
 	}
 	return l.logEnds[len(l.logEnds)-unseen], l.recent, true
+}
+
+// firstOverlapping returns the end of the commit log after the oldest loss, if consumers may have missed several losses in a row.
+func (l *loss) firstOverlapping() (logEnd int64, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.recent || !l.overlap || len(l.logEnds) == 0 {
+		return 0, false
+	}
+	return l.logEnds[0], true
 }
 
 func (l *loss) read(text []byte) error {

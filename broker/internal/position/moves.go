@@ -138,11 +138,12 @@ func (t *Tracker) mayHaveUnknownBuffer(h *protocol.PullHeader) bool {
 	return pollsWithoutCommit && (unknownGroup || t.IsBroadcasting(h.ConsumerGroup))
 }
 
-// repeatMove returns the offset for a consumer that would skip messages that its group was moved back to.
+// repeatMove returns the offset for a consumer that would skip messages that its group was moved back to, or that reuse
+// lost offsets.
 func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, missed bool) {
 	offsets := t.deps.Offsets
 	offset, _ = offsets.QueryPull(r.reader, r.topic, r.queueID)
-	wouldSkip := h.QueueOffset > offset && offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1)
+	wouldSkip := h.QueueOffset > offset && (offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1) || t.pullPredatesLoss(r, peerID, h))
 	if !wouldSkip || !t.deps.IsMaster() || t.IsBroadcasting(r.reader) {
 		return 0, false
 	}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package position
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/protocol"
+)
+
+func (t *Tracker) pushAt(peerID uint64, offset int64) string {
+	return outcome(t.TakeReset(peerID, &protocol.PullHeader{
+		ConsumerGroup: "G", Topic: "T", QueueOffset: offset, CommitOffset: offset, SysFlag: protocol.PullFlagCommitOffset,
+	}))
+}
+
+// withNewOwner returns a Tracker whose queue has lost the offsets from 11 on. Since then, a new owner has pulled at 8.
+func withNewOwner(t *testing.T) *Tracker {
+	tracker, _, _ := newTracker(t)
+	tracker.deps.LogStart = func() int64 { return 0 }
+	tracker.deps.ReadsFromSlave = func(string, int64) bool { return false }
+	tracker.deps.Offsets.Commit("G", "T", 0, 8)
+	tracker.MessagesLost(1100, true)
+	require.Equal(t, outcome(0, protocol.Success), tracker.pushAt(1, 8))
+	tracker.deps.Offsets.CommitPull("G", "T", 0, 8)
+	return tracker
+}
+
+func TestAFormerOwnerIsRewoundAfterAnotherMemberHasPulled(t *testing.T) {
+	tracker := withNewOwner(t)
+	require.Equal(t, outcome(0, protocol.Success), tracker.pushAt(2, 8), "the new owner reconnects")
+	require.Equal(t, outcome(8, protocol.PullOffsetMoved), tracker.pushAt(3, 15))
+}
+
+func TestAFormerOwnerThatHasMissedTwoLossesSkipsNothing(t *testing.T) {
+	tracker := withNewOwner(t)
+	tracker.MessagesLost(1500, true)
+	limit, limited := tracker.CommitLimit("G", "T", 0)
+	require.True(t, limited)
+	require.EqualValues(t, 11, limit)
+	require.Equal(t, outcome(11, protocol.PullOffsetMoved), tracker.pushAt(2, 15))
+}
