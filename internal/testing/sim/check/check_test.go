@@ -164,6 +164,9 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"handover", elected, pull, committed + "6 !stop; 8 consume m", Duplicate},
 		{"old delay offset", single, pull, delayed + "30 !kill; 32 consume m offset=1", StoredTwice},
 		{"one fault, two duplicates", single, pull, delayed + "3 !kill; 5 consume m offset=1; 6 consume m offset=2", StoredTwice},
+		{"two faults, and the copies are read in another order", single, pull,
+			"1 send m class=delayed due=2; 2 deliver m; 2 ack m; 3 !kill; 20 consume m offset=1; 21 !kill; 23 deliver m offset=2; " +
+				"30 stored m; 31 stored m offset=2", ""},
 		{"scheduled twice", elected, pull, "1 send m class=scheduled due=2; 2 consume m; 3 !kill; 5 consume m offset=1", StoredTwice},
 		{"reset", single, pull, committed + "4 reset-offset g; 5 consume m", ""},
 		{"reset undone", elected, pull, committed + "4 reset-offset g; 5 !kill; 9 stored m", ResetUndone},

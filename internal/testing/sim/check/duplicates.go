@@ -5,6 +5,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -41,12 +42,13 @@ func (c *checker) lostRelay(send *history.Op) bool {
 
 // checkCopies bounds how often m is stored in its topic. Producers repeat a send only if the topic deduplicates it.
 func (c *checker) checkCopies(m *message) {
-	copies := m.of(history.Stored).distinct()
+	var copies ops
+	for _, stored := range m.of(history.Stored).distinct() {
+		copies = append(copies, m.firstSeen(stored))
+	}
+	slices.SortStableFunc(copies, func(a, b *history.Op) int { return cmp.Compare(a.End, b.End) }) // the final read goes by queue
 	for i := 1; i < len(copies); i++ {
-		previous, this := m.firstSeen(copies[i-1]), m.firstSeen(copies[i])
-		if this.End < previous.End {
-			previous, this = this, previous
-		}
+		previous, this := copies[i-1], copies[i]
 		allowed := 0
 		switch m.send.Class {
 		case history.Plain:
