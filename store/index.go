@@ -92,6 +92,13 @@ func (x *keyIndex) load(list *queueList, force bool, logMin int64, warn warnFunc
 			}
 		}
 		f, err := openIndexFile(x.fs, name, x.g)
+		if vfs.Full(err) && i == len(names)-1 && lacksIndexHeader(x.fs, name) {
+			if err := x.fs.Remove(name); err != nil {
+				return nil, false, err
+			}
+			names = names[:i]
+			break
+		}
 		if errors.Is(err, vfs.ErrFault) {
 			warn(name, "I/O error reading the file's header; the index is rebuilt")
 			return names, true, x.close()

@@ -137,6 +137,17 @@ func openIndexFile(fsys vfs.FS, name string, g indexGeometry) (*indexFile, error
 	return f, nil
 }
 
+// lacksIndexHeader reports whether a file's creation was interrupted after it got its size. It needs no disk space.
+func lacksIndexHeader(fsys vfs.FS, name string) bool {
+	file, err := fsys.Open(name, vfs.ReadOnly)
+	if err != nil {
+		return false
+	}
+	var header [indexHeaderBytes]byte
+	_, err = file.ReadAt(header[:], 0)
+	return errors.Join(err, file.Close()) == nil && header == [indexHeaderBytes]byte{}
+}
+
 func mapIndexFile(file vfs.File, name string, g indexGeometry) (*indexFile, error) {
 	m, err := file.Map(g.entriesAt(), true)
 	if err != nil {

@@ -184,3 +184,28 @@ func TestStoreWithoutAQueueListStartsOnAFullDisk(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, found, 3)
 }
+
+func TestStoreKilledWhileItCreatesAnIndexFileStartsOnAFullDisk(t *testing.T) {
+	fsys, cfg := vfs.NewMem(), smallConfig("/store")
+	s := newStore(t, fsys, cfg)
+	mustPut(t, s, newMessage("T", 0, "a"))
+	fsys = fsys.Clone()
+	s.release()
+	file, err := fsys.Open("/store/index/20270101000000000", vfs.Create)
+	require.NoError(t, err)
+	require.NoError(t, file.Truncate(cfg.indexGeometry().size()))
+	require.NoError(t, file.Close())
+	fsys.SetFault(func(op vfs.Op) error {
+		if strings.HasPrefix(op.Name, "/store/index/") && op.Kind == "allocate" {
+			return vfs.FullDisk(op)
+		}
+		return nil
+	})
+	s = newStoreAfter(t, fsys, cfg, "")
+	defer s.release()
+	require.Equal(t, []string{"a"}, readAll(t, s, "T", 0))
+	fsys.SetFault(nil)
+	found, _, _, err := s.QueryIndex("T", "common", 10, 0, 1<<62)
+	require.NoError(t, err)
+	require.Len(t, found, 1)
+}
