@@ -173,6 +173,9 @@ func (b *Broker) repairOffsets() error {
 		if writable && (promoted || b.store.Crashed()) {
 			static := !b.replication.ConfirmsWrites()
 			b.positions.MessagesLost(b.store.Marks().Appended, static) // even with SYNC_FLUSH: a restored snapshot looks like a crash
+			if promoted || !b.store.Killed() {
+				b.positions.NoteReuse(b.store.Marks().Appended)
+			}
 			if static {
 				b.reportPossibleLoss(promoted)
 			}

@@ -110,9 +110,9 @@ func (t *Tracker) CommitLimit(group, topic string, queueID int32) (limit int64, 
 // overlapLimit keeps the limit of PredatesLoss across another loss. The pull of one member between two losses says nothing about a
 // member that has missed both. It may block on the disk.
 func (t *Tracker) overlapLimit(r queueReader) int64 {
-	logEnd, overlap := t.loss.firstOverlapping()
+	logEnd, reused := t.loss.firstReused()
 	committed, hasCommitted := t.deps.Offsets.Query(r.reader, r.topic, r.queueID)
-	if !overlap || !hasCommitted || t.IsBroadcasting(r.reader) {
+	if !reused || !hasCommitted || t.IsBroadcasting(r.reader) || t.deps.ReadsFromSlave(r.reader, t.deps.LogStart()) {
 		return math.MaxInt64
 	}
 	pulled, _ := t.deps.Offsets.QueryPull(r.reader, r.topic, r.queueID)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/compat/fastjson"
 	"rocketd/protocol"
 )
 
@@ -23,6 +24,7 @@ func withNewOwner(t *testing.T) *Tracker {
 	tracker.deps.ReadsFromSlave = func(string, int64) bool { return false }
 	tracker.deps.Offsets.Commit("G", "T", 0, 8)
 	tracker.MessagesLost(1100, true)
+	tracker.NoteReuse(1100)
 	require.Equal(t, outcome(0, protocol.Success), tracker.pushAt(1, 8))
 	tracker.deps.Offsets.CommitPull("G", "T", 0, 8)
 	return tracker
@@ -36,7 +38,12 @@ func TestAFormerOwnerIsRewoundAfterAnotherMemberHasPulled(t *testing.T) {
 
 func TestAFormerOwnerThatHasMissedTwoLossesSkipsNothing(t *testing.T) {
 	tracker := withNewOwner(t)
+	saved, err := fastjson.Marshal(tracker.loss.content())
+	require.NoError(t, err)
+	tracker.ForgetLosses(false)
+	require.NoError(t, tracker.loss.read(saved))
 	tracker.MessagesLost(1500, true)
+	tracker.NoteReuse(1500)
 	limit, limited := tracker.CommitLimit("G", "T", 0)
 	require.True(t, limited)
 	require.EqualValues(t, 11, limit)

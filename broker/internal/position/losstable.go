@@ -37,6 +37,8 @@ type lossFile struct {
 	Recent  bool         `json:"recent"`
 	Readers []lossReader `json:"readers"`
 
+	ReusedFrom *int64 `json:"reusedFrom,omitempty"`
+
 	OfMaster bool `json:"ofMaster,omitempty"` // this is a slave's copy
 }
 
@@ -60,10 +62,11 @@ type loss struct {
 	count   int                 // the number of losses
 	logEnds []int64             // the end of the commit log after each of the latest losses, oldest first
 	recent  bool                // the Broker has not run for reconnectTime since the last loss
-	overlap bool                // the previous loss was still recent at the last one; not saved
 	seen    map[queueReader]int // count when the consumer last had a valid offset
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
+
+	reusedFrom *int64 // see NoteReuse; nil unless recent
 
 	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
 
@@ -94,12 +97,23 @@ func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	if l.logEnds = append(l.logEnds, logEnd); len(l.logEnds) > maxLosses {
 		l.logEnds = slices.Delete(l.logEnds, 1, 2)
 	}
-	l.overlap = l.recent
 	l.count, l.recent, l.pullers = l.count+1, true, map[puller]bool{}
 	l.setMasterCopy(lossFile{})
 	l.lostTail.Store(true)
 	l.persistent.Store(persistent)
 	l.changed()
+}
+
+// NoteReuse follows MessagesLost unless only the process has crashed. The loss then limits former owners of queues until the Broker
+// has run for reconnectTime, even after further crashes.
+func (t *Tracker) NoteReuse(logEnd int64) {
+	l := t.loss
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reusedFrom == nil || logEnd < *l.reusedFrom {
+		l.reusedFrom = &logEnd
+		l.changed()
+	}
 }
 
 // MayBeReused reports whether a lost message may have had this commit log offset.
@@ -124,6 +138,7 @@ func (l *loss) reset() {
 	l.changed()
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
+	l.reusedFrom = nil
 	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
@@ -148,7 +163,7 @@ func (l *loss) expire(logStart int64, uptime time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.recent && uptime >= reconnectTime {
-		l.recent, l.pullers = false, map[puller]bool{}
+		l.recent, l.reusedFrom, l.pullers = false, nil, map[puller]bool{}
 		l.changed()
 	}
 	for len(l.logEnds) > 0 && l.logEnds[0] < logStart {
@@ -231,14 +246,14 @@ func (l *loss) firstUnseen(r queueReader) (logEnd int64, recent, lost bool) {
 	return l.logEnds[len(l.logEnds)-unseen], l.recent, true
 }
 
-// firstOverlapping returns the end of the commit log after the oldest loss, if consumers may have missed several losses in a row.
-func (l *loss) firstOverlapping() (logEnd int64, ok bool) {
+// firstReused returns the end of the commit log after the first of the losses that consumers may have missed in a row.
+func (l *loss) firstReused() (logEnd int64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.recent || !l.overlap || len(l.logEnds) == 0 {
+	if l.reusedFrom == nil {
 		return 0, false
 	}
-	return l.logEnds[0], true
+	return *l.reusedFrom, true
 }
 
 func (l *loss) read(text []byte) error {
@@ -246,7 +261,7 @@ func (l *loss) read(text []byte) error {
 	if err := fastjson.Unmarshal(text, &content); err != nil || len(content.LogEnds)+len(content.Readers) == 0 {
 		return err
 	}
-	l.count, l.logEnds, l.recent = content.Count, content.LogEnds, content.Recent
+	l.count, l.logEnds, l.recent, l.reusedFrom = content.Count, content.LogEnds, content.Recent, content.ReusedFrom
 	if content.OfMaster {
 		l.setMasterCopy(content)
 	}
@@ -266,7 +281,7 @@ func (l *loss) content() lossFile {
 	defer l.mu.Unlock()
 	content := l.ofMaster
 	if l.persistent.Load() {
-		content = lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent}
+		content = lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent, ReusedFrom: l.reusedFrom}
 		for r, seen := range l.seen {
 			entry := lossReader{Reader: r.reader, Topic: r.topic, QueueID: r.queueID, Seen: seen}
 			if p := l.replays[r.group()][r.reader]; p != nil && p.from < p.to {

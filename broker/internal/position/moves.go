@@ -154,6 +154,8 @@ func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeade
 	t.moves.add(r, move{peerID, earlier.expires}) // with a new deadline, a client that always reconnects would never advance
 	if committed, ok := offsets.Query(r.reader, r.topic, r.queueID); ok && committed >= 0 {
 		offset = min(offset, committed) // a push consumer discards its buffered messages
+	} else if h.SysFlag&protocol.PullFlagCommitOffset != 0 && h.CommitOffset >= 0 {
+		offset = min(offset, h.CommitOffset)
 	}
 	return offset, true
 }
