@@ -55,30 +55,33 @@ func (t *request) recordOrdered(ck *pop.Checkpoint) {
 // ackOrdered acknowledges a message of an ordered pop. It does nothing if the message was acknowledged or popped again.
 func (s *Service) ackOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) error {
 	s.queues.Await(q)
-	err := s.commitOrdered(c, q, offset, popTimeMs)
+	applied, err := s.commitOrdered(c, q, offset, popTimeMs)
 	s.queues.Leave(q)
 	s.wakeIfFree(q) // only after the unlock: a pop that finds the queue locked parks again
+	if err == nil && !applied {
+		return s.Role.CheckStillMaster() // a successor may have delivered the message again, and needs this ack
+	}
 	return err
 }
 
-func (s *Service) commitOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) error {
+func (s *Service) commitOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) (applied bool, err error) {
 	committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
 	if offset < committed {
-		return nil
+		return false, nil
 	}
 	next, err := s.orders.Ack(q, offset, popTimeMs)
 	if errors.Is(err, pop.ErrNotPopped) {
-		return protocol.Errorf(protocol.MessageIllegal, "offset is illegal, key:%s@%s@%d, old:%d, commit:%d, next:-1, /%s",
+		return false, protocol.Errorf(protocol.MessageIllegal, "offset is illegal, key:%s@%s@%d, old:%d, commit:%d, next:-1, /%s",
 			q.Topic, q.Group, q.QueueID, committed, offset, c.RemoteAddr())
 	}
 	if err != nil {
 		s.Accounting.AckedLate(q.Group, q.Topic, popTimeMs)
-		return nil
+		return false, nil
 	}
 	if !s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, next) {
 		s.Offsets.Commit(q.Group, q.Topic, q.QueueID, next)
 	}
-	return nil
+	return true, nil
 }
 
 // changeOrderedInvisibleTime sets when a message of an ordered pop is visible again. Deviation: LEDGER

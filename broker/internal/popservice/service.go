@@ -139,6 +139,7 @@ type Role interface {
 	MayActAsMaster() bool
 	CheckReadable() error
 	CheckWritable() error
+	CheckStillMaster() error
 	Durability() durable.For
 	AwaitOffsets(ctx context.Context) error
 	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
