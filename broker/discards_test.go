@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -391,6 +392,7 @@ func TestAKillOfANewStoreIsNoPossibleLoss(t *testing.T) {
 				network := new(remotingtest.Network)
 				b := startBroker(t, network, Deps{FS: disk, Clock: clock, Listen: network.Listen, Dial: network.Dial, Host: Host{BootID: "same"}}, nil)
 				require.Empty(t, discardCounts(b.Broker), "%d sends", sends)
+				synctest.Wait() // the store completes its recovery in the background; a kill before that counts as a possible loss
 				for range sends {
 					require.Equal(t, protocol.Success, dial(t, b, "10911").call(protocol.SendMessage, sendFields("T", ""), "m").Code)
 				}
