@@ -133,6 +133,21 @@ func TestRestoreHonorsAcksOnBothSidesOfARestart(t *testing.T) {
 	})
 }
 
+func TestRestoreHonorsAnAckThatPrecedesItsRolledCheckpoint(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.stop()
+		n.cfg.TimerRollWindowSlot = 600
+		n.restart()
+		popped := n.pop("maxMsgNums=2 invisibleTime=1000000")
+		n.pass(500 * time.Second)
+		n.ack(popped, 0, 0)
+		n.pass(200 * time.Second)
+		n.loseDiskAndRestore()
+		require.Equal(t, n.bodies[1:2], n.bodiesIn(n.pop("maxMsgNums=1")))
+	})
+}
+
 func TestRestoreFindsAPopBehindManyFinishedOnes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)

@@ -26,6 +26,8 @@ type unackedPops struct {
 	next int64
 	last recordID // of the record before next, which a slave may truncate
 	set  unackedSet
+	// rolled says that set has the timer's copy of a checkpoint with a long invisible time. A copy can follow its acks.
+	rolled bool
 }
 
 type recordID struct{ phyOffset, storeMs int64 }
@@ -76,51 +78,63 @@ func (s *Service) isDeletedSince(q pop.Queue, logEnd int64) bool {
 }
 
 // updateUnacked reads the timer queue to its end. It starts again from the timer's wheel if that has fewer records to read.
-func (s *Service) updateUnacked(ctx context.Context) error {
+func (s *Service) updateUnacked(ctx context.Context) (err error) {
 	if s.timer == nil {
 		return nil
 	}
 	u := &s.unacked
 	_, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 	if state := s.timer.State(); u.set == nil || end-u.next > state.Waiting+state.Unentered || u.last != s.timerRecordID(u.next-1) {
-		if err := s.loadUnacked(ctx); err != nil {
-			u.set = nil
-			return err
-		}
+		*u = unackedPops{set: unackedSet{}}
+		u.next, err = s.readWaiting(ctx, s.applyRecord)
+	} else {
+		u.next, err = s.readTimerQueue(ctx, u.next, s.applyRecord)
 	}
-	defer func() { u.last = s.timerRecordID(u.next - 1) }()
-	first, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
-	for u.next = min(max(u.next, first), end); u.next < end && ctx.Err() == nil; u.next++ {
-		phyOffset, _, tags, ok := s.store.TagsCodeAt(message.TimerTopic, 0, u.next)
-		if !ok {
-			return fmt.Errorf("offset %d of %s cannot be read", u.next, message.TimerTopic)
-		}
-		if tags == checkpointTagsCode || tags == ackTagsCode || tags == batchAckTagsCode {
-			if err := s.applyToUnacked(phyOffset); err != nil {
-				return err
-			}
-		}
+	if err == nil && u.rolled {
+		_, err = s.readWaiting(ctx, s.applyAck)
 	}
-	return ctx.Err()
+	if err != nil {
+		u.set = nil
+		return err
+	}
+	u.last, u.rolled = s.timerRecordID(u.next-1), false
+	return nil
 }
 
-func (s *Service) loadUnacked(ctx context.Context) error {
-	phyOffsets, next, err := s.timer.WaitingFor(ctx, s.ReviveTopic)
+// readWaiting reads the checkpoints and acks that the revive service has not finished, and returns the end of the timer queue.
+func (s *Service) readWaiting(ctx context.Context, apply func(*message.Message)) (end int64, err error) {
+	inWheel, next, err := s.timer.WaitingFor(ctx, s.ReviveTopic)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	// The timer passes a checkpoint on to its revive queue before the invisible time ends.
 	passedOn, err := s.unprocessedRecords()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	s.unacked = unackedPops{next: next, set: unackedSet{}}
-	for _, phyOffset := range append(passedOn, phyOffsets...) {
-		if err := errors.Join(s.applyToUnacked(phyOffset), ctx.Err()); err != nil {
-			return err
+	for _, phyOffset := range append(passedOn, inWheel...) {
+		if err := errors.Join(s.readPopRecord(phyOffset, apply), ctx.Err()); err != nil {
+			return 0, err
 		}
 	}
-	return nil
+	return s.readTimerQueue(ctx, next, apply)
+}
+
+// readTimerQueue reads the checkpoints and acks from an offset on, and returns the end of the queue.
+func (s *Service) readTimerQueue(ctx context.Context, from int64, apply func(*message.Message)) (end int64, err error) {
+	first, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
+	for offset := max(from, first); offset < end && ctx.Err() == nil; offset++ {
+		phyOffset, _, tags, ok := s.store.TagsCodeAt(message.TimerTopic, 0, offset)
+		if !ok {
+			return 0, fmt.Errorf("offset %d of %s cannot be read", offset, message.TimerTopic)
+		}
+		if tags == checkpointTagsCode || isAck(tags) {
+			if err := s.readPopRecord(phyOffset, apply); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return end, ctx.Err()
 }
 
 // unprocessedRecords returns the commit log offsets of the records that the revive service has not finished.
@@ -141,8 +155,8 @@ func (s *Service) unprocessedRecords() (phyOffsets []int64, err error) {
 	return phyOffsets, nil
 }
 
-// applyToUnacked ignores a record that is deleted or invalid, because it redelivers nothing either.
-func (s *Service) applyToUnacked(phyOffset int64) error {
+// readPopRecord ignores a deleted record, because that redelivers nothing either.
+func (s *Service) readPopRecord(phyOffset int64, apply func(*message.Message)) error {
 	m, err := s.store.Message(phyOffset)
 	if errors.Is(err, store.ErrNotFound) {
 		return nil
@@ -150,27 +164,44 @@ func (s *Service) applyToUnacked(phyOffset int64) error {
 	if err != nil {
 		return err
 	}
-	if target, _ := m.Property(message.PropRealTopic); target != s.ReviveTopic && m.Topic != s.ReviveTopic {
-		return nil
-	}
-	switch message.TagsCode(m.Tags()) {
-	case checkpointTagsCode:
-		var c pop.Checkpoint
-		if fastjson.Unmarshal(m.Body, &c) == nil && !c.Elsewhere(s.BrokerName) {
-			popStart := c.StartOffset
-			if m.Flag == pending.CheckpointFlag {
-				popStart = unknownStart
-			}
-			s.unacked.set.add(&c, popStart, s.nowMs())
-		}
-	case ackTagsCode, batchAckTagsCode:
-		var a pop.Ack
-		if fastjson.Unmarshal(m.Body, &a) == nil && (a.BrokerName == "" || a.BrokerName == s.BrokerName) {
-			s.unacked.set.ack(&a)
-		}
+	if target, _ := m.Property(message.PropRealTopic); target == s.ReviveTopic || m.Topic == s.ReviveTopic {
+		apply(m)
 	}
 	return nil
 }
+
+// applyRecord applies a checkpoint or an ack.
+func (s *Service) applyRecord(m *message.Message) {
+	if message.TagsCode(m.Tags()) != checkpointTagsCode {
+		s.applyAck(m)
+		return
+	}
+	var c pop.Checkpoint
+	if fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
+		return
+	}
+	popStart := c.StartOffset
+	if m.Flag == pending.CheckpointFlag {
+		popStart = unknownStart
+	}
+	s.unacked.set.add(&c, popStart, s.nowMs())
+	if _, rolled := m.Property(message.PropTimerRollTimes); rolled {
+		s.unacked.rolled = true
+	}
+}
+
+// applyAck ignores other records.
+func (s *Service) applyAck(m *message.Message) {
+	var a pop.Ack
+	if !isAck(message.TagsCode(m.Tags())) || fastjson.Unmarshal(m.Body, &a) != nil {
+		return
+	}
+	if a.BrokerName == "" || a.BrokerName == s.BrokerName {
+		s.unacked.set.ack(&a)
+	}
+}
+
+func isAck(tagsCode int64) bool { return tagsCode == ackTagsCode || tagsCode == batchAckTagsCode }
 
 // timerRecordID returns the zero value if the timer queue lacks the offset.
 func (s *Service) timerRecordID(offset int64) (id recordID) {
