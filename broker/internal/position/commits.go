@@ -19,9 +19,6 @@ type puller struct {
 	peerID uint64
 }
 
-// anyPeer stands for any connection. No connection has this ID.
-const anyPeer = math.MaxUint64
-
 // notePull records a pull that was not moved, while the loss is recent.
 func (l *loss) notePull(r queueReader, peerID uint64) {
 	if !l.persistent.Load() {
@@ -30,8 +27,7 @@ func (l *loss) notePull(r queueReader, peerID uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.recent && !l.pullers[puller{r, peerID}] && len(l.pullers) < maxLossReaders {
-		r = r.clone()
-		l.pullers[puller{r, peerID}], l.pullers[puller{r, anyPeer}] = true, true
+		l.pullers[puller{r.clone(), peerID}] = true
 	}
 }
 
@@ -73,10 +69,9 @@ func (t *Tracker) pullPredatesLoss(r queueReader, peerID uint64, h *protocol.Pul
 	if !recent || pulledHere || t.isPullConsumer(h) || isProxiedBroadcast(h) {
 		return false
 	}
-	_, pulledElsewhere := t.loss.pulledOver(r, anyPeer)
 	committed, _ := t.deps.Offsets.Query(r.reader, r.topic, r.queueID)
 	_, hasPullOffset := t.deps.Offsets.QueryPull(r.reader, r.topic, r.queueID)
-	return pulledElsewhere && hasPullOffset && h.QueueOffset > committed && !t.deps.ReadsFromSlave(r.reader, t.deps.LogStart())
+	return hasPullOffset && h.QueueOffset > committed && !t.deps.ReadsFromSlave(r.reader, t.deps.LogStart())
 }
 
 // LimitsCommits reports whether CommitLimit applies to a group in a queue. fromConsumer is false if the commit may come

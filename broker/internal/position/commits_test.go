@@ -36,12 +36,22 @@ func TestAFormerOwnerIsRewoundAfterAnotherMemberHasPulled(t *testing.T) {
 	require.Equal(t, outcome(8, protocol.PullOffsetMoved), tracker.pushAt(3, 15))
 }
 
-func TestAFormerOwnerThatHasMissedTwoLossesSkipsNothing(t *testing.T) {
-	tracker := withNewOwner(t)
+func reloadLosses(t *testing.T, tracker *Tracker) {
 	saved, err := fastjson.Marshal(tracker.loss.content())
 	require.NoError(t, err)
 	tracker.ForgetLosses(false)
 	require.NoError(t, tracker.loss.read(saved))
+}
+
+func TestAFormerOwnerThatPullsFirstAfterARestartIsRewound(t *testing.T) {
+	tracker := withNewOwner(t)
+	reloadLosses(t, tracker)
+	require.Equal(t, outcome(8, protocol.PullOffsetMoved), tracker.pushAt(2, 15))
+}
+
+func TestAFormerOwnerThatHasMissedTwoLossesSkipsNothing(t *testing.T) {
+	tracker := withNewOwner(t)
+	reloadLosses(t, tracker)
 	tracker.MessagesLost(1500, true)
 	tracker.NoteReuse(1500)
 	limit, limited := tracker.CommitLimit("G", "T", 0)

@@ -18,14 +18,10 @@ import (
 // SnapshotLosses returns the table of losses during the reconnectTime after one, and nil otherwise. With an older table, a
 // promoted slave would rewind the consumers that started on it by hours or days.
 func (t *Tracker) SnapshotLosses() ([]byte, error) {
-	l := t.loss
-	l.mu.Lock()
-	recent := l.recent && l.persistent.Load()
-	l.mu.Unlock()
-	if !recent {
+	if !t.loss.isRecent() {
 		return nil, nil
 	}
-	return fastjson.Marshal(l.content())
+	return fastjson.Marshal(t.loss.content())
 }
 
 // FollowLosses replaces a slave's copy of its master's table.

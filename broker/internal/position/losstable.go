@@ -158,6 +158,13 @@ func (l *loss) isFull(r queueReader) bool {
 
 func (l *loss) active() bool { return l.lostTail.Load() || l.emptyStore.Load() }
 
+// isRecent reports whether consumers may still return from before a saved loss.
+func (l *loss) isRecent() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.recent && l.persistent.Load()
+}
+
 // expire stops rewinding consumers once retention has deleted all messages from before the last loss.
 func (l *loss) expire(logStart int64, uptime time.Duration) {
 	l.mu.Lock()

@@ -71,10 +71,11 @@ func (t *Tracker) RecentlyMoved(group, topic string, queueID int32) bool {
 // takeGroupReset is TakeReset for a clustering group.
 func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
-	offset, moved, rewound := t.takePendingMove(r, peerID, h)
+	firstAfterLoss := t.checksGroup(r)
+	offset, moved, rewound := t.takePendingMove(r, peerID, h, firstAfterLoss)
 	if moved {
 		t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
-	} else if offset, rewound = t.repeatMove(r, peerID, h); !rewound {
+	} else if offset, rewound = t.repeatMove(r, peerID, h, firstAfterLoss); !rewound {
 		t.loss.notePull(r, peerID)
 		return 0, protocol.Success
 	}
@@ -87,16 +88,16 @@ func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset 
 
 // takePendingMove returns the offset of an admin's reset, or else of a rewind, which a seek cancels. rewound says that the
 // offset can be past messages that the consumer has buffered.
-func (t *Tracker) takePendingMove(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, moved, rewound bool) {
-	offsets, afterLoss := t.deps.Offsets, t.checksGroup(r)
-	if !afterLoss && !offsets.Outdated(r.reader, r.topic, r.queueID, math.MaxInt64) {
+func (t *Tracker) takePendingMove(r queueReader, peerID uint64, h *protocol.PullHeader, firstAfterLoss bool) (offset int64, moved, rewound bool) {
+	offsets := t.deps.Offsets
+	if !firstAfterLoss && !offsets.Outdated(r.reader, r.topic, r.queueID, math.MaxInt64) {
 		return 0, false, false
 	}
 	isReset := offsets.Outdated(r.reader, r.topic, r.queueID, 0)
 	if !isReset && !t.isSeek(peerID, h) {
 		return t.takeRewind(r, peerID, h)
 	}
-	if afterLoss {
+	if firstAfterLoss {
 		t.loss.accept(r)
 	}
 	if !isReset {
@@ -140,10 +141,13 @@ func (t *Tracker) mayHaveUnknownBuffer(h *protocol.PullHeader) bool {
 
 // repeatMove returns the offset for a consumer that would skip messages that its group was moved back to, or that reuse
 // lost offsets.
-func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, missed bool) {
+func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeader, firstAfterLoss bool) (offset int64, missed bool) {
 	offsets := t.deps.Offsets
 	offset, _ = offsets.QueryPull(r.reader, r.topic, r.queueID)
-	wouldSkip := h.QueueOffset > offset && (offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1) || t.pullPredatesLoss(r, peerID, h))
+	if h.QueueOffset <= offset {
+		return 0, false
+	}
+	wouldSkip := offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1) || (!firstAfterLoss && t.pullPredatesLoss(r, peerID, h))
 	if !wouldSkip || !t.deps.IsMaster() || t.IsBroadcasting(r.reader) {
 		return 0, false
 	}

@@ -120,6 +120,9 @@ func (t *Tracker) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			t.CommitBroadcasts()
+			if t.loss.isRecent() { // pullPredatesLoss needs the last pull offsets, which alone cause no save
+				t.deps.Offsets.Changed()
+			}
 			return nil
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
