@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/remoting/remotingtest"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -325,5 +327,32 @@ func TestADeposedMasterMovesNoConsumerBack(t *testing.T) {
 		}, "another master takes over")
 		require.NoError(t, g.send(second, "<three>"))
 		require.Equal(t, protocol.SystemBusy, c.pull(3).Code)
+	})
+}
+
+func TestADeposedMasterConfirmsNoOrderedReceiptOfItsSuccessor(t *testing.T) {
+	inElectedModes(t, func(c *Config) { c.EnableLmq, c.EnableMultiDispatch = true, true }, func(t *testing.T, g *memberGroup, _ func(int64)) {
+		first := g.master("<one>")
+		c := g.staleClient(first, nil)
+		// The requests run together, before the master notices the partition.
+		expect := func(within, beyond int32) {
+			cases := map[string]int32{"offset=0": within, "offset=0 liteTopic=L": within, "offset=99": beyond, "offset=99 liteTopic=L": beyond}
+			var calls sync.WaitGroup
+			for _, code := range []int32{protocol.AckMessage, protocol.ChangeMessageInvisibleTime} {
+				for fields, want := range cases {
+					req := remotingtest.Request(code, "consumerGroup=G topic=T queueId=0 invisibleTime=1000 "+fields, "")
+					req.SetField("extraInfo", "0 1 1000 999 0 broker-a 0 0")
+					calls.Go(func() {
+						if resp, err := c.conn.Call(t.Context(), req); assert.NoError(t, err) {
+							assert.Equal(t, want, resp.Code, "request %d with %s: %s", code, fields, resp.Remark)
+						}
+					})
+				}
+			}
+			calls.Wait()
+		}
+		expect(protocol.Success, protocol.NoMessage)
+		g.partition(first)
+		expect(protocol.SystemBusy, protocol.SystemBusy)
 	})
 }

@@ -82,8 +82,8 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 
 		Retained: b.archive.Retained, Archived: b.archivedMessage,
 		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroup, Reject: b.clients.RejectPop, HandingOver: b.handingOver,
-		AckLite: func(h *protocol.AckHeader) error { return b.lite.Ack(h) },
-		ChangeLite: func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, error) {
+		AckLite: func(h *protocol.AckHeader) (bool, error) { return b.lite.Ack(h) },
+		ChangeLite: func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, bool, error) {
 			return b.lite.ChangeInvisibleTime(h)
 		},
 		Filter: b.popFilter, Guard: b.popGuard, PutError: b.putError, Accounting: b.accounting,

@@ -61,5 +61,9 @@ var grpcLedger = []Entry{
 		"An operator who waits for a lag of 0 before removing a Broker, or cross-cluster replication of the group's offset, would skip " +
 			"unacknowledged messages.", nil},
 	{"pop-retry-queues", "pop", Deliberate, "With useSeparateRetryQueue=true, a retry topic keeps its queues when the original topic's queue count is reduced. Apache RocketMQ removes them.", "The messages in those queues would be lost.", nil},
-	{"pop-ordered-acks", "pop", Deliberate, "In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. Apache RocketMQ moves the group's offset past that message.", "The unacknowledged messages before it would be skipped.", nil},
+	{"pop-ordered-acks", "pop", Deliberate,
+		"In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. " +
+			"Apache RocketMQ moves the group's offset past that message. An elected master that its replicas no longer confirm " +
+			"responds with SYSTEM_BUSY if the receipt names an unknown offset, or an unknown ordered or lite pop.",
+		"The unacknowledged messages before it would be skipped. The receipt may be from the next master, which would deliver the message again.", nil},
 }

@@ -178,47 +178,48 @@ func (s *Service) deliveredTopic(r receipt) *topic {
 }
 
 // Ack acknowledges a message, and commits the offset of the first one that is still unacknowledged.
-func (s *Service) Ack(h *protocol.AckHeader) error {
+func (s *Service) Ack(h *protocol.AckHeader) (applied bool, err error) {
 	r, err := s.checkReceipt(h.ConsumerGroup, h.Topic, h.LiteTopic, h.Offset, h.ExtraInfo)
 	if err != nil {
-		return err
+		return false, err
 	}
 	s.mu.Lock()
 	defer s.unlock()
 	t := s.deliveredTopic(r)
 	if t == nil || r.offset < t.delivery.messages[0].offset {
-		return nil
+		return false, nil
 	}
 	m, messages := t.delivery.find(r.offset), t.delivery.messages
 	if m == nil {
-		return protocol.Errorf(protocol.MessageIllegal, "offset is illegal, key:%s@%s, old:%d, commit:%d", r.queue, r.group, messages[0].offset, r.offset)
+		return false, protocol.Errorf(protocol.MessageIllegal, "offset is illegal, key:%s@%s, old:%d, commit:%d", r.queue, r.group, messages[0].offset, r.offset)
 	}
 	m.acked = true
 	if open := slices.IndexFunc(messages, func(m delivered) bool { return !m.acked }); open >= 0 {
 		s.Offsets.Commit(t.group.name, t.queue, 0, messages[open].offset)
 		s.reblock(t)
-		return nil
+		return true, nil
 	}
 	s.Offsets.Commit(t.group.name, t.queue, 0, messages[len(messages)-1].offset+1)
 	s.endDelivery(t)
 	s.refresh(t)
-	return nil
+	return true, nil
 }
 
 // ChangeInvisibleTime sets when a message is visible again. With suspend, that applies to all delivered messages of the
 // lite topic, and their attempt is not counted.
-func (s *Service) ChangeInvisibleTime(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, error) {
+func (s *Service) ChangeInvisibleTime(h *protocol.ChangeInvisibleHeader) (_ *protocol.ChangeInvisibleResult, applied bool, err error) {
 	r, err := s.checkReceipt(h.ConsumerGroup, h.Topic, h.LiteTopic, h.Offset, h.ExtraInfo)
 	if err != nil {
-		return &protocol.ChangeInvisibleResult{}, err
+		return &protocol.ChangeInvisibleResult{}, false, err
 	}
 	s.mu.Lock()
 	defer s.unlock()
 	if committed, ok := s.Offsets.Query(r.group, r.queue, 0); ok && r.offset < committed {
-		return &protocol.ChangeInvisibleResult{}, nil
+		return &protocol.ChangeInvisibleResult{}, false, nil
 	}
 	visibleMs := afterMs(s.nowMs(), h.InvisibleMs)
-	if t := s.deliveredTopic(r); t != nil {
+	t := s.deliveredTopic(r)
+	if t != nil {
 		if h.Suspend {
 			t.delivery.suspend(visibleMs)
 		} else if m := t.delivery.find(r.offset); m != nil {
@@ -226,7 +227,7 @@ func (s *Service) ChangeInvisibleTime(h *protocol.ChangeInvisibleHeader) (*proto
 		}
 		s.reblock(t)
 	}
-	return &protocol.ChangeInvisibleResult{PopTimeMs: r.popMs, InvisibleMs: visibleMs - r.popMs, ReviveQueue: protocol.OrderedReviveQueue}, nil
+	return &protocol.ChangeInvisibleResult{PopTimeMs: r.popMs, InvisibleMs: visibleMs - r.popMs, ReviveQueue: protocol.OrderedReviveQueue}, t != nil, nil
 }
 
 // blockedHeap orders the blocked lite topics by the end of their invisible time.

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"rocketd/broker/pop"
+	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -29,14 +30,15 @@ const maxBatchAcks = 4096
 // Ack serves ACK_MESSAGE.
 func (s *Service) Ack(_ context.Context, c *remoting.Call, h *protocol.AckHeader) (*protocol.Empty, error) {
 	if strings.TrimSpace(h.LiteTopic) != "" {
-		return nil, s.AckLite(h)
+		return nil, s.confirm(s.AckLite(h))
 	}
 	receipt, err := s.checkReceipt(c, h.Topic, h.QueueID, h.Offset, 1, h.ExtraInfo)
 	if err != nil {
 		return nil, err
 	}
 	if receipt.ReviveQueue == protocol.OrderedReviveQueue {
-		return nil, s.ackOrdered(c, pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, h.Offset, receipt.PopTimeMs)
+		q := pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
+		return nil, s.confirm(s.ackOrdered(c, q, h.Offset, receipt.PopTimeMs))
 	}
 	ack := &pop.Ack{Offset: h.Offset, Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
 	end, err := s.writeAck(ack, receipt)
@@ -44,6 +46,17 @@ func (s *Service) Ack(_ context.Context, c *remoting.Call, h *protocol.AckHeader
 		return nil, s.PutError(err)
 	}
 	return nil, s.awaitDurable(c, end, nil)
+}
+
+// confirm returns the result of a request with a receipt. If the pop or its offset is unknown here, the receipt may be from this
+// master's successor, which needs the request. Deviation: LEDGER.md, pop-ordered-acks.
+func (s *Service) confirm(applied bool, err error) error {
+	rejection, rejected := errors.AsType[*protocol.Error](err)
+	unknown := (err == nil && !applied) || (rejected && rejection.Code == protocol.NoMessage)
+	if unknown && s.Role.CheckStillMaster() != nil {
+		return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker may no longer be the master")
+	}
+	return err
 }
 
 // checkReceipt validates an ack or a change of invisible time, and returns the parsed receipt handle. slack is how far
@@ -57,7 +70,8 @@ func (s *Service) checkReceipt(c *remoting.Call, name string, queueID int32, off
 	}
 	first, end := s.ackRange(name, queueID)
 	if offset < first || offset >= end+slack {
-		return r, protocol.Errorf(protocol.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", name, queueID, offset, first, end)
+		err = protocol.Errorf(protocol.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", name, queueID, offset, first, end)
+		return r, s.confirm(false, err)
 	}
 	if r, err = protocol.ParsePopReceipt(extraInfo); err != nil {
 		return r, protocol.Errorf(protocol.SystemError, "%v", err)
@@ -97,6 +111,7 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 		return nil, &protocol.Error{Code: protocol.NoMessage}
 	}
 	var end int64
+	allApplied := true
 	for i := range body.Acks {
 		entry := &body.Acks[i]
 		if len(entry.Bits) == 0 {
@@ -105,12 +120,15 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 		if err := s.checkReviveQueue(entry.ReviveQueue); err != nil {
 			return nil, err
 		}
-		ack := s.ackFromBatch(entry)
+		ack, complete := s.ackFromBatch(entry)
+		allApplied = allApplied && complete
 		if entry.ReviveQueue == protocol.OrderedReviveQueue {
 			for _, offset := range ack.Offsets {
-				if err := s.ackOrdered(c, pop.Queue{Topic: ack.Topic, Group: ack.Group, QueueID: ack.QueueID}, offset, entry.PopTimeMs); err != nil {
+				applied, err := s.ackOrdered(c, pop.Queue{Topic: ack.Topic, Group: ack.Group, QueueID: ack.QueueID}, offset, entry.PopTimeMs)
+				if err != nil {
 					return nil, err
 				}
+				allApplied = allApplied && applied
 			}
 			continue
 		}
@@ -125,11 +143,14 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 		}
 		end = max(end, at)
 	}
+	if err := s.confirm(allApplied, nil); err != nil {
+		return nil, err
+	}
 	return nil, s.awaitDurable(c, end, nil)
 }
 
 // ackFromBatch converts an entry of a batch into an ack, omitting offsets outside the queue.
-func (s *Service) ackFromBatch(entry *protocol.BatchAck) *pop.Ack {
+func (s *Service) ackFromBatch(entry *protocol.BatchAck) (_ *pop.Ack, complete bool) {
 	topic := entry.Topic
 	switch entry.Retry {
 	case protocol.PopFromRetry:
@@ -139,14 +160,17 @@ func (s *Service) ackFromBatch(entry *protocol.BatchAck) *pop.Ack {
 	}
 	ack := &pop.Ack{Topic: topic, Group: entry.ConsumerGroup, QueueID: entry.QueueID, Offsets: make([]int64, 0, MaxMessages)}
 	first, end := s.ackRange(topic, entry.QueueID)
+	complete = true
 	for i, octet := range entry.Bits[:min(len(entry.Bits), maxBatchAcks/8)] {
 		for ; octet != 0; octet &= octet - 1 {
 			if offset := entry.StartOffset + int64(8*i+bits.TrailingZeros8(octet)); offset >= first && offset < end {
 				ack.Offsets = append(ack.Offsets, offset)
+			} else {
+				complete = false
 			}
 		}
 	}
-	return ack
+	return ack, complete
 }
 
 // ChangeInvisibleTime writes a new checkpoint for the message and then an ack for the old checkpoint.
@@ -154,7 +178,8 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	none := &protocol.ChangeInvisibleResult{} // as in Java, a rejection also carries the response header
 	if strings.TrimSpace(h.LiteTopic) != "" {
 		c.SetStatus(protocol.Success, rpc.UnsetRemark)
-		return s.ChangeLite(h)
+		result, applied, err := s.ChangeLite(h)
+		return result, s.confirm(applied, err)
 	}
 	receipt, err := s.checkReceipt(c, h.Topic, h.QueueID, h.Offset, 0, h.ExtraInfo)
 	if rejection, ok := errors.AsType[*protocol.Error](err); ok && rejection.Code == protocol.NoMessage {
@@ -165,7 +190,8 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	}
 	c.SetStatus(protocol.Success, rpc.UnsetRemark)
 	if receipt.ReviveQueue == protocol.OrderedReviveQueue {
-		return s.changeOrderedInvisibleTime(h, receipt.PopTimeMs), nil
+		result, applied := s.changeOrderedInvisibleTime(h, receipt.PopTimeMs)
+		return result, s.confirm(applied, nil)
 	}
 	sameMessage := &s.changing[uint64(h.Offset+int64(h.QueueID))%uint64(len(s.changing))]
 	sameMessage.Lock()

@@ -53,15 +53,12 @@ func (t *request) recordOrdered(ck *pop.Checkpoint) {
 }
 
 // ackOrdered acknowledges a message of an ordered pop. It does nothing if the message was acknowledged or popped again.
-func (s *Service) ackOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) error {
+func (s *Service) ackOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) (applied bool, err error) {
 	s.queues.Await(q)
-	applied, err := s.commitOrdered(c, q, offset, popTimeMs)
+	applied, err = s.commitOrdered(c, q, offset, popTimeMs)
 	s.queues.Leave(q)
 	s.wakeIfFree(q) // only after the unlock: a pop that finds the queue locked parks again
-	if err == nil && !applied {
-		return s.Role.CheckStillMaster() // a successor may have delivered the message again, and needs this ack
-	}
-	return err
+	return applied, err
 }
 
 func (s *Service) commitOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs int64) (applied bool, err error) {
@@ -86,20 +83,21 @@ func (s *Service) commitOrdered(c *remoting.Call, q pop.Queue, offset, popTimeMs
 
 // changeOrderedInvisibleTime sets when a message of an ordered pop is visible again. Deviation: LEDGER
 // pop-ordered-suspend.
-func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, popTimeMs int64) *protocol.ChangeInvisibleResult {
+func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, popTimeMs int64) (_ *protocol.ChangeInvisibleResult, applied bool) {
 	q := pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
 	if committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID); h.Offset < committed {
-		return &protocol.ChangeInvisibleResult{}
+		return &protocol.ChangeInvisibleResult{}, false
 	}
 	visibleMs := s.nowMs() + h.InvisibleMs
 	change := s.orders.Hide
 	if h.Suspend {
 		change = s.orders.Suspend
 	}
-	if change(q, h.Offset, popTimeMs, visibleMs) == nil {
+	applied = change(q, h.Offset, popTimeMs, visibleMs) == nil
+	if applied {
 		s.wakeIfFree(q)
 	}
-	return &protocol.ChangeInvisibleResult{PopTimeMs: popTimeMs, InvisibleMs: visibleMs - popTimeMs, ReviveQueue: protocol.OrderedReviveQueue}
+	return &protocol.ChangeInvisibleResult{PopTimeMs: popTimeMs, InvisibleMs: visibleMs - popTimeMs, ReviveQueue: protocol.OrderedReviveQueue}, applied
 }
 
 func (s *Service) wakeIfFree(q pop.Queue) {

@@ -111,8 +111,8 @@ type Deps struct {
 	Guard func(peer uint64, h *protocol.PopHeader, first, peek bool) (Guard, error)
 
 	// These serve the acks and changes of invisible time that name a lite topic.
-	AckLite    func(h *protocol.AckHeader) error
-	ChangeLite func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, error)
+	AckLite    func(h *protocol.AckHeader) (applied bool, err error)
+	ChangeLite func(h *protocol.ChangeInvisibleHeader) (_ *protocol.ChangeInvisibleResult, applied bool, err error)
 
 	Positions   Positions                                        // where a new group starts with CONSUME_FROM_LAST_OFFSET
 	Schedule    func(m *message.Message, deliverMs string) error // moves m to the timer topic unless it is due
