@@ -3,6 +3,7 @@
 package position
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,4 +59,19 @@ func TestAFormerOwnerThatHasMissedTwoLossesSkipsNothing(t *testing.T) {
 	require.True(t, limited)
 	require.EqualValues(t, 11, limit)
 	require.Equal(t, outcome(11, protocol.PullOffsetMoved), tracker.pushAt(2, 15))
+}
+
+func TestTheNewOwnerIsNotRewoundAfterARestart(t *testing.T) {
+	tracker := withNewOwner(t)
+	offsets := tracker.deps.Offsets
+	require.NoError(t, offsets.Save())
+	offsets.CommitPull("G", "T", 0, 15)
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	require.NoError(t, tracker.Run(stopped))
+	require.NoError(t, offsets.Save())
+
+	require.NoError(t, offsets.Load())
+	reloadLosses(t, tracker)
+	require.Equal(t, outcome(0, protocol.Success), tracker.pushAt(2, 15))
 }
