@@ -140,6 +140,7 @@ func TestRestoreHonorsAnAckThatPrecedesItsRolledCheckpoint(t *testing.T) {
 		n.cfg.TimerRollWindowSlot = 600
 		n.restart()
 		popped := n.pop("maxMsgNums=2 invisibleTime=1000000")
+		n.pass(0) // the timer enqueues the checkpoint
 		n.pass(500 * time.Second)
 		n.ack(popped, 0, 0)
 		n.pass(200 * time.Second)
