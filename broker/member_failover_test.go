@@ -334,6 +334,8 @@ func TestADeposedMasterConfirmsNoOrderedReceiptOfItsSuccessor(t *testing.T) {
 	inElectedModes(t, func(c *Config) { c.EnableLmq, c.EnableMultiDispatch = true, true }, func(t *testing.T, g *memberGroup, _ func(int64)) {
 		first := g.master("<one>")
 		c := g.staleClient(first, nil)
+		c.join("consumer", "G")
+		require.Equal(t, protocol.Success, c.pull(0).Code) // waits until the message is in its consume queue
 		// The requests run together, before the master notices the partition.
 		expect := func(within, beyond int32) {
 			cases := map[string]int32{"offset=0": within, "offset=0 liteTopic=L": within, "offset=99": beyond, "offset=99 liteTopic=L": beyond}
