@@ -42,6 +42,14 @@ func (s *Store) ReadRaw(phyOffset int64, b []byte) (n int, err error) {
 	return seg.file.ReadAt(b[:size], phyOffset-seg.base)
 }
 
+// LastAppend returns the end offset and the store time of the newest complete record. All records before that offset are in
+// their consume queues.
+func (s *Store) LastAppend() (end, storeMs int64) {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return s.log.parsed, s.log.lastStoreMs
+}
+
 // LastRecord returns a copy of the newest complete record and its offset, or nil if there is none.
 func (s *Store) LastRecord() (record []byte, phyOffset int64, err error) {
 	l := s.log

@@ -21,15 +21,13 @@ func (t *Timer) WaitingFor(ctx context.Context, topic string) (phyOffsets []int6
 		for _, tick := range t.wheel.order {
 			w.slots = append(w.slots, slotPosition{tick * t.precisionMs, t.wheel.slots[tick].last})
 		}
-		file := unrolledList{fs: t.fs, name: t.unrolled.name}
-		listed, err := file.read()
-		for _, u := range listed {
-			w.found = append(w.found, u.phyOffset)
-		}
-		return err
+		return nil
 	})
 	for err == nil && len(w.slots) > 0 {
 		err = t.exclusively(ctx, w.step)
+	}
+	if err == nil {
+		err = t.exclusively(ctx, w.addUnrolled) // last, because a slave moves messages from the wheel to that list
 	}
 	slices.Sort(w.found)
 	return w.found, next, err
@@ -84,6 +82,15 @@ func (w *wheelWalk) salvage(s *slotPosition) error {
 		w.add(e)
 	}
 	s.pos = -1
+	return err
+}
+
+func (w *wheelWalk) addUnrolled() error {
+	file := unrolledList{fs: w.timer.fs, name: w.timer.unrolled.name}
+	listed, err := file.read()
+	for _, u := range listed {
+		w.found = append(w.found, u.phyOffset)
+	}
 	return err
 }
 

@@ -73,20 +73,6 @@ func (n *Interim) Full() bool {
 	return len(n.entries) >= maxInterim
 }
 
-// Records returns copies of the buffered checkpoints, and of the acks whose checkpoints are not buffered.
-func (n *Interim) Records() (checkpoints []Checkpoint, acks []Ack) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, entry := range n.entries {
-		if entry.Checkpoint != nil {
-			checkpoints = append(checkpoints, *entry.Checkpoint)
-		} else {
-			acks = append(acks, *entry.Ack)
-		}
-	}
-	return checkpoints, acks
-}
-
 // Take adds a checkpoint or ack, given as a message for the revive topic.
 func (n *Interim) Take(m *message.Message, queue int32, brokerName string) error {
 	return n.take(m, queue, brokerName, m.PhyOffset > 0 && !n.queuesRead.Load()) // the master's timer may have delivered it, too
@@ -175,8 +161,7 @@ func (n *Interim) finished(c *Checkpoint, retryAtMs int64) {
 	}
 }
 
-// GiveBack hands the buffered checkpoints and acks to the master through put, in order of expiry, and removes them. It
-// stops at the first error.
+// GiveBack hands the buffered checkpoints and acks to the master through put, and removes them. It stops at the first error.
 func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, queue int32) error) error {
 	select {
 	case n.giving <- struct{}{}:
@@ -184,10 +169,7 @@ func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, que
 		return ctx.Err()
 	}
 	defer func() { <-n.giving }()
-	n.mu.Lock()
-	ids := slices.SortedFunc(maps.Keys(n.entries), func(a, b ID) int { return cmp.Compare(n.entries[a].DueMs, n.entries[b].DueMs) })
-	n.mu.Unlock()
-	for _, id := range ids {
+	for _, id := range n.returnOrder() {
 		if err := n.giveBack(id, put); err != nil {
 			return err
 		}
@@ -195,6 +177,34 @@ func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, que
 	return nil
 }
 
+// returnOrder lists the entries in order of expiry. The checkpoint from a change of invisible time also precedes the ack of the
+// old checkpoint, because a master with only that ack would not redeliver the message.
+func (n *Interim) returnOrder() (ids []ID) {
+	type messageID struct {
+		Queue
+		offset int64
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	byExpiry := slices.SortedFunc(maps.Keys(n.entries), func(a, b ID) int { return cmp.Compare(n.entries[a].DueMs, n.entries[b].DueMs) })
+	unacked := map[messageID]ID{}
+	for _, id := range byExpiry {
+		if c := n.entries[id].Checkpoint; c != nil && c.count() == 1 && !c.done() {
+			unacked[messageID{c.queue(), c.offset(0)}] = id
+		}
+	}
+	for _, id := range byExpiry {
+		for _, offset := range n.entries[id].acked() {
+			if changed, ok := unacked[messageID{Queue{Topic: id.Topic, Group: id.Group, QueueID: id.QueueID}, offset}]; ok {
+				ids = append(ids, changed)
+			}
+		}
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// giveBack does nothing if the entry is no longer buffered.
 func (n *Interim) giveBack(id ID, put func(m *message.Message, queue int32) error) error {
 	n.mu.Lock()
 	entry := n.entries[id]

@@ -142,6 +142,7 @@ type Role interface {
 	CheckStillMaster() error
 	Durability() durable.For
 	AwaitOffsets(ctx context.Context) error
+	AwaitReturnedRecords(ctx context.Context) bool
 	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
 }
 

@@ -41,6 +41,7 @@ type fixture struct {
 type noStarts struct{ Positions }
 
 func (noStarts) SaveStarts(_, _ string) error { return nil }
+func (noStarts) MayBeReused(int64) bool       { return false }
 
 // master is a Broker without slaves.
 type master struct{ Role }
@@ -52,7 +53,8 @@ func (master) CheckReadable() error    { return nil }
 func (master) CheckWritable() error    { return nil }
 func (master) Durability() durable.For { return 0 }
 
-func (master) AwaitOffsets(context.Context) error { return nil }
+func (master) AwaitOffsets(context.Context) error        { return nil }
+func (master) AwaitReturnedRecords(context.Context) bool { return true }
 
 type actingMaster struct{ master }
 
@@ -67,8 +69,10 @@ type sender struct {
 
 func (s sender) Send(_ context.Context, _ string, m *message.Message) error { return s.send(m) }
 
-func newFixture(t *testing.T) *fixture {
-	disk, clock := vfs.NewMem(), clockwork.NewFakeClock()
+func newFixture(t *testing.T) *fixture { return newFixtureWith(t, clockwork.NewFakeClock()) }
+
+func newFixtureWith(t *testing.T, clock clockwork.Clock) *fixture {
+	disk := vfs.NewMem()
 	cfg := store.DefaultConfig()
 	cfg.StorePathRootDir, cfg.StorePathCommitLog = "/store", "/store/commitlog"
 	cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MaxHashSlotNum, cfg.MaxIndexNum = 1<<20, 2000, 10, 100
@@ -99,6 +103,7 @@ func newFixture(t *testing.T) *fixture {
 	f, lane := &fixture{s, t, remoting.NewMux(zerolog.Nop())}, remoting.NewLane("pop", 10, false)
 	remoting.Handle(f.mux, protocol.PopMessage, lane, s.Pop, remoting.Needs(protocol.Sub))
 	remoting.Handle(f.mux, protocol.AckMessage, lane, s.Ack, remoting.Needs(protocol.Sub))
+	remoting.Handle(f.mux, protocol.ChangeMessageInvisibleTime, lane, s.ChangeInvisibleTime, remoting.Needs(protocol.Sub))
 	return f
 }
 

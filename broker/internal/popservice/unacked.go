@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// unacked.go: finds the unacknowledged pops from the checkpoints and acks in the timer, whichever master has written them. The
-// offsets in the archive must not pass these pops.
+// unacked.go: finds the unacknowledged pops, which the offsets in the archive must not pass. The result depends on one prefix
+// of the commit log, and not on the clock. A change of invisible time stores the new checkpoint before the ack of the old one,
+// so every prefix has the message as unacknowledged.
 
 package popservice
 
@@ -16,58 +17,50 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/storage/rocksdb/pending"
 	"rocketd/protocol/message"
-	"rocketd/store"
 )
-
-var ackTagsCode, batchAckTagsCode = message.TagsCode("ack"), message.TagsCode("bAck")
 
 // unackedPops is the result of the timer queue's records before next.
 type unackedPops struct {
 	next int64
-	last recordID // of the record before next, which a slave may truncate
-	set  unackedSet
-	// rolled says that set has the timer's copy of a checkpoint with a long invisible time. A copy can follow its acks.
-	rolled bool
+	last recordID   // of the record before next, which a slave may truncate
+	set  unackedSet // nil if it must be rebuilt
 }
 
-type recordID struct{ phyOffset, storeMs int64 }
-
 // OldestUnacked returns a function for the lowest offset that a group has popped from a queue and not acknowledged, which is
-// math.MaxInt64 if there is none. After its invisible time, a message is a pending retry and no longer counts.
+// math.MaxInt64 if there is none. After its invisible time, a message is a pending retry and no longer counts. known is false
+// while the commit log may lack pops of an acting master.
 // OldestUnacked reads the disk, and is not safe for concurrent use.
-func (s *Service) OldestUnacked(ctx context.Context) (func(group, topic string, queueID int32) int64, error) {
-	checkpoints, acks := s.buffer.Records() // first, because they move from the buffer to the timer
-	if err := s.updateUnacked(ctx); err != nil {
-		return nil, fmt.Errorf("reading the pop checkpoints and acks in the timer: %w", err)
+func (s *Service) OldestUnacked(ctx context.Context) (_ func(group, topic string, queueID int32) int64, known bool, err error) {
+	if s.timer == nil {
+		return s.oldestIn(nil), true, nil
 	}
-	buffered, nowMs := unackedSet{}, s.nowMs()
-	for i := range checkpoints {
-		buffered.add(&checkpoints[i], checkpoints[i].StartOffset, nowMs)
+	// In this order, because records move from the buffer to the master's commit log, and from there to this one.
+	if known = !s.HasBuffered() && s.Role.AwaitReturnedRecords(ctx); known {
+		if err = s.updateUnacked(ctx); err != nil {
+			err = fmt.Errorf("reading the pop checkpoints and acks: %w", err)
+		}
 	}
-	for i := range acks {
-		s.unacked.set.ack(&acks[i])
+	if !known || err != nil || s.HasBuffered() { // a slave that has begun to act moves records from its timer to the buffer
+		s.unacked.set = nil
+		return nil, false, err
 	}
-	s.unacked.set.expire(nowMs)
+	return s.oldestIn(s.unacked.set), true, nil
+}
+
+func (s *Service) oldestIn(set unackedSet) func(group, topic string, queueID int32) int64 {
 	oldest := map[pop.Queue]int64{}
-	for _, set := range []unackedSet{s.unacked.set, buffered} {
-		for key, b := range set {
-			offset := key.first + int64(bits.TrailingZeros64(b.mask))
-			if other, ok := oldest[key.Queue]; (!ok || offset < other) && !s.isDeletedSince(key.Queue, b.logEnd) {
-				oldest[key.Queue] = offset
-			}
+	for key, b := range set {
+		offset := key.first + int64(bits.TrailingZeros64(b.mask))
+		if other, ok := oldest[key.Queue]; (!ok || offset < other) && !s.isDeletedSince(key.Queue, b.logEnd) {
+			oldest[key.Queue] = offset
 		}
 	}
 	return func(group, topic string, queueID int32) int64 {
-		q := pop.Queue{Topic: topic, Group: group, QueueID: queueID}
-		offset, ok := oldest[q]
-		if !ok {
-			offset = math.MaxInt64
+		if offset, ok := oldest[pop.Queue{Topic: topic, Group: group, QueueID: queueID}]; ok {
+			return offset
 		}
-		if s.Role.AcceptsWrites() { // an invisible time of at most a second bypasses the timer
-			offset = min(offset, s.inflight.Oldest(q))
-		}
-		return offset
-	}, nil
+		return math.MaxInt64
+	}
 }
 
 // isDeletedSince reports whether the topic or the group was deleted after a checkpoint with this LogEnd.
@@ -77,117 +70,64 @@ func (s *Service) isDeletedSince(q pop.Queue, logEnd int64) bool {
 	return logEnd > 0 && logEnd < max(topicAt, groupAt)
 }
 
-// updateUnacked reads the timer queue to its end. It starts again from the timer's wheel if that has fewer records to read.
-func (s *Service) updateUnacked(ctx context.Context) (err error) {
-	if s.timer == nil {
-		return nil
-	}
-	u := &s.unacked
+// updateUnacked applies the new records. It rebuilds the set instead if that has fewer records to read.
+func (s *Service) updateUnacked(ctx context.Context) error {
+	u, state := &s.unacked, s.timer.State()
 	_, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
-	if state := s.timer.State(); u.set == nil || end-u.next > state.Waiting+state.Unentered || u.last != s.timerRecordID(u.next-1) {
-		*u = unackedPops{set: unackedSet{}}
-		u.next, err = s.readWaiting(ctx, s.applyRecord)
-	} else {
-		u.next, err = s.readTimerQueue(ctx, u.next, s.applyRecord)
+	if u.set != nil && end-u.next <= state.Waiting+state.Unentered && u.last == s.timerRecordID(u.next-1) {
+		rolled, err := s.applyRecords(ctx, s.recordsFrom(nil, u.next), false)
+		if err != nil || !rolled {
+			return err
+		}
 	}
-	if err == nil && u.rolled {
-		_, err = s.readWaiting(ctx, s.applyAck)
-	}
-	if err != nil {
-		u.set = nil
-		return err
-	}
-	u.last, u.rolled = s.timerRecordID(u.next-1), false
-	return nil
-}
-
-// readWaiting reads the checkpoints and acks that the revive service has not finished, and returns the end of the timer queue.
-func (s *Service) readWaiting(ctx context.Context, apply func(*message.Message)) (end int64, err error) {
 	inWheel, next, err := s.timer.WaitingFor(ctx, s.ReviveTopic)
 	if err != nil {
-		return 0, err
-	}
-	// The timer passes a checkpoint on to its revive queue before the invisible time ends.
-	passedOn, err := s.unprocessedRecords()
-	if err != nil {
-		return 0, err
-	}
-	for _, phyOffset := range append(passedOn, inWheel...) {
-		if err := errors.Join(s.readPopRecord(phyOffset, apply), ctx.Err()); err != nil {
-			return 0, err
-		}
-	}
-	return s.readTimerQueue(ctx, next, apply)
-}
-
-// readTimerQueue reads the checkpoints and acks from an offset on, and returns the end of the queue.
-func (s *Service) readTimerQueue(ctx context.Context, from int64, apply func(*message.Message)) (end int64, err error) {
-	first, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
-	for offset := max(from, first); offset < end && ctx.Err() == nil; offset++ {
-		phyOffset, _, tags, ok := s.store.TagsCodeAt(message.TimerTopic, 0, offset)
-		if !ok {
-			return 0, fmt.Errorf("offset %d of %s cannot be read", offset, message.TimerTopic)
-		}
-		if tags == checkpointTagsCode || isAck(tags) {
-			if err := s.readPopRecord(phyOffset, apply); err != nil {
-				return 0, err
-			}
-		}
-	}
-	return end, ctx.Err()
-}
-
-// unprocessedRecords returns the commit log offsets of the records that the revive service has not finished.
-func (s *Service) unprocessedRecords() (phyOffsets []int64, err error) {
-	for id := range s.ReviveQueues {
-		first, end, _ := s.store.QueueRangeWithUnconfirmed(s.ReviveTopic, id)
-		if last, ok := s.Offsets.Query(message.ReviveGroup, s.ReviveTopic, id); ok {
-			first = max(first, last+1)
-		}
-		for offset := first; offset < end; offset++ {
-			phyOffset, _, _, ok := s.store.TagsCodeAt(s.ReviveTopic, id, offset)
-			if !ok {
-				return nil, fmt.Errorf("offset %d of queue %d of %s cannot be read", offset, id, s.ReviveTopic)
-			}
-			phyOffsets = append(phyOffsets, phyOffset)
-		}
-	}
-	return phyOffsets, nil
-}
-
-// readPopRecord ignores a deleted record, because that redelivers nothing either.
-func (s *Service) readPopRecord(phyOffset int64, apply func(*message.Message)) error {
-	m, err := s.store.Message(phyOffset)
-	if errors.Is(err, store.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
 		return err
 	}
-	if target, _ := m.Property(message.PropRealTopic); target == s.ReviveTopic || m.Topic == s.ReviveTopic {
-		apply(m)
+	u.set = unackedSet{}
+	records := s.recordsFrom(inWheel, next)
+	rolled, err := s.applyRecords(ctx, records, true)
+	if err != nil || !rolled {
+		return err
 	}
-	return nil
+	return records.eachInTimer(ctx, s.applyAck)
 }
 
-// applyRecord applies a checkpoint or an ack.
-func (s *Service) applyRecord(m *message.Message) {
-	if message.TagsCode(m.Tags()) != checkpointTagsCode {
+// applyRecords reports whether the timer has rolled a checkpoint. The rolled copy can follow its acks, which must then be
+// applied again.
+func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuilding bool) (rolled bool, _ error) {
+	// A checkpoint reaches its revive queue before its acks. An invisible time of at most a second bypasses the timer.
+	checkpointsErr := records.eachInReviveQueues(ctx, func(m *message.Message) {
+		if _, fromTimer := m.Property(message.PropTimerDequeueMs); rebuilding || !fromTimer {
+			s.applyCheckpoint(m, records.timeMs)
+		}
+	})
+	timerErr := records.eachInTimer(ctx, func(m *message.Message) {
+		if s.applyCheckpoint(m, records.timeMs) {
+			_, isCopy := m.Property(message.PropTimerRollTimes)
+			rolled = rolled || isCopy
+		}
 		s.applyAck(m)
-		return
-	}
+	})
+	acksErr := records.eachInReviveQueues(ctx, s.applyAck)
+	u := &s.unacked
+	u.set.expire(records.timeMs)
+	u.next, u.last = records.timerQueue.end, records.last
+	return rolled, errors.Join(checkpointsErr, timerErr, acksErr)
+}
+
+// applyCheckpoint reports whether m is a checkpoint for this Broker's messages.
+func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) bool {
 	var c pop.Checkpoint
-	if fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
-		return
+	if message.TagsCode(m.Tags()) != checkpointTagsCode || fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
+		return false
 	}
 	popStart := c.StartOffset
 	if m.Flag == pending.CheckpointFlag {
 		popStart = unknownStart
 	}
-	s.unacked.set.add(&c, popStart, s.nowMs())
-	if _, rolled := m.Property(message.PropTimerRollTimes); rolled {
-		s.unacked.rolled = true
-	}
+	s.unacked.set.add(&c, popStart, timeMs)
+	return true
 }
 
 // applyAck ignores other records.
@@ -199,15 +139,4 @@ func (s *Service) applyAck(m *message.Message) {
 	if a.BrokerName == "" || a.BrokerName == s.BrokerName {
 		s.unacked.set.ack(&a)
 	}
-}
-
-func isAck(tagsCode int64) bool { return tagsCode == ackTagsCode || tagsCode == batchAckTagsCode }
-
-// timerRecordID returns the zero value if the timer queue lacks the offset.
-func (s *Service) timerRecordID(offset int64) (id recordID) {
-	if phyOffset, _, _, ok := s.store.TagsCodeAt(message.TimerTopic, 0, offset); ok {
-		id.phyOffset = phyOffset
-		id.storeMs, _ = s.store.StoreTime(message.TimerTopic, 0, offset)
-	}
-	return id
 }

@@ -35,9 +35,9 @@ func blockOf(q pop.Queue, popTimeMs, popStart, offset int64) (key blockKey, bit 
 	return blockKey{q, popTimeMs, popStart, offset &^ (blockOffsets - 1)}, 1 << (offset & (blockOffsets - 1))
 }
 
-func (u unackedSet) add(c *pop.Checkpoint, popStart, nowMs int64) {
-	redeliverMs := c.PopTimeMs + c.InvisibleMs + pop.AgainAfter.Milliseconds()
-	if redeliverMs < nowMs {
+func (u unackedSet) add(c *pop.Checkpoint, popStart, timeMs int64) {
+	redeliverMs := c.PopTimeMs + c.InvisibleMs + pop.GraceMs
+	if redeliverMs < timeMs {
 		return
 	}
 	for i := range min(int(c.Count), MaxMessages) {
@@ -74,6 +74,6 @@ func (u unackedSet) remove(key blockKey, bit uint64) {
 	}
 }
 
-func (u unackedSet) expire(nowMs int64) {
-	maps.DeleteFunc(u, func(_ blockKey, b unackedBlock) bool { return b.redeliverMs < nowMs })
+func (u unackedSet) expire(timeMs int64) {
+	maps.DeleteFunc(u, func(_ blockKey, b unackedBlock) bool { return b.redeliverMs < timeMs })
 }

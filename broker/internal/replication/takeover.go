@@ -215,6 +215,36 @@ func (s *slave) returnToMaster(ctx context.Context, master string) error {
 	return err
 }
 
+// returnBeforeOffsets lets the checkpoints of pops reach the master before the offsets that these pops have advanced. A master
+// that was only frozen or cut off returns without a takeover.
+func (s *slave) returnBeforeOffsets(ctx context.Context) {
+	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, stopActingTimeout)
+	defer cancel()
+	_ = s.features.returnTo(ctx, s.masterAddr()) // the feature's service retries, and logs the error
+}
+
+// AwaitReturnedRecords reports whether this Broker's commit log has the records that acting masters have returned so far. It is
+// false during a takeover, and on a slave that may act unless that reaches its master's max offset within stopActingTimeout.
+func (m *Manager) AwaitReturnedRecords(ctx context.Context) bool {
+	if !m.MayActAsMaster() {
+		return !m.takingOver.Load()
+	}
+	master := m.ConnectedMaster()
+	if master == "" || !m.Follows() {
+		return false
+	}
+	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, stopActingTimeout)
+	defer cancel()
+	_, masterEnd, err := m.fetchLogRange(ctx, master)
+	for err == nil && masterEnd > 0 && ctx.Err() == nil { // a failed request to a Java master also yields 0
+		if end, _ := m.store.LastAppend(); end >= masterEnd {
+			return true
+		}
+		run.Sleep(ctx, m.Clock, takeoverRetryInterval)
+	}
+	return false
+}
+
 // awaitTakeover holds a consumer's request back while this master may lack the state of its acting master.
 func (n *node) awaitTakeover(ctx context.Context, c *remoting.Call) error {
 	switch {

@@ -9,7 +9,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -83,7 +85,7 @@ func (a *Archive) publish(ctx context.Context) error {
 	if !changed && now.Sub(p.metadataAt) < a.metadataInterval() {
 		return nil
 	}
-	metadata, err := a.deps.Metadata(ctx)
+	metadata, err := a.deps.Metadata(ctx, a.readMetadata)
 	if err != nil {
 		return fmt.Errorf("failed to encode the metadata for the archive: %w", err)
 	}
@@ -100,6 +102,25 @@ func (a *Archive) publish(ctx context.Context) error {
 	}
 	p.catalogVersion, p.metadataAt = version, now
 	return nil
+}
+
+// MetadataReader returns one kind of the archive's current metadata, or nil if that is missing or damaged.
+type MetadataReader func(ctx context.Context, kind string) ([]byte, error)
+
+func (a *Archive) readMetadata(ctx context.Context, kind string) ([]byte, error) {
+	head := a.owner.head.Load()
+	if head == nil {
+		return nil, nil
+	}
+	infos, err := a.objects.List(ctx, metaPrefix)
+	if err != nil {
+		return nil, fmt.Errorf("failed to list the manifests: %w", err)
+	}
+	data, err := parseMetaFiles(infos).read(ctx, a.objects, head.Metadata[kind])
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errDamaged) {
+		return nil, nil
+	}
+	return data, err
 }
 
 func (a *Archive) metadataInterval() time.Duration {

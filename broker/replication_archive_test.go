@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/compat/fastjson"
+	"rocketd/internal/storage/archive"
+	_ "rocketd/internal/storage/archive/zstd"
+	"rocketd/protocol"
+)
+
+// newArchivingPair returns Brokers that have archived four messages. G has popped two, and acknowledged the first.
+func newArchivingPair(t *testing.T, slaveMayAct bool) (_ *pair, unacked protocol.PopReceipt) {
+	p := newPair(t, func(c *Config) {
+		c.EnableSlaveActingMaster, c.ArchiveReservedTime, c.ArchiveUploadIntervalSeconds, c.CleanResourceInterval = slaveMayAct, 1000, 1, 500
+	})
+	p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+	for _, body := range []string{"0", "1", "2", "3"} {
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
+	}
+	receipts := p.popAt(p.master, "0", "1")
+	p.ackAt(p.master, receipts[0])
+	p.until("the slave archives the offset", func() bool { return p.offsetInSlavesArchive() == 1 })
+	return p, receipts[1]
+}
+
+func (p *pair) offsetInSlavesArchive() int64 {
+	contents, err := archive.ReadContents(p.t.Context(), archive.NewDirectory(p.slaveDisk, "/store/archive"))
+	require.NoError(p.t, err)
+	var file struct {
+		Offsets map[string]map[int32]int64 `json:"offsetTable"`
+	}
+	if data := contents.Metadata["consumerOffset"]; data != nil {
+		require.NoError(p.t, fastjson.Unmarshal(data, &file))
+	}
+	return file.Offsets["T@G"][0]
+}
+
+// requireArchivedOffsetFor checks the slave's archive while time passes.
+func (p *pair) requireArchivedOffsetFor(d time.Duration, offset int64) {
+	p.t.Helper()
+	for end := p.clock.Now().Add(d); p.clock.Now().Before(end); p.clock.Advance(time.Second) {
+		require.Equal(p.t, offset, p.offsetInSlavesArchive())
+	}
+}
+
+func TestASlavesArchiveKeepsAPopThatExpiresWhileTheMasterIsDown(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, _ := newArchivingPair(t, false)
+		p.stop(p.master)
+		p.requireArchivedOffsetFor(2*popAtMs*time.Millisecond, 1)
+	})
+}
+
+func TestArchivedOffsetsWaitForThePopsOfAnActingMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, unacked := newArchivingPair(t, true)
+		p.ackAt(p.master, unacked)
+		p.until("the slave archives the ack", func() bool { return p.offsetInSlavesArchive() == 2 })
+		p.stop(p.master)
+		p.acting()
+		receipts := p.popAt(p.slave, "2", "3")
+		p.requireArchivedOffsetFor(time.Minute, 2)
+
+		p.gate.close()
+		p.startMaster(p.masterDisk)
+		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+		require.NoError(t, p.slave.pops.ReturnBuffered(t.Context(), "0.0.0.0:10911"))
+		p.requireArchivedOffsetFor(time.Minute, 2)
+
+		p.gate.open()
+		p.ackAt(p.master, receipts[0])
+		p.until("the offset advances", func() bool { return p.offsetInSlavesArchive() == 3 })
+	})
+}
