@@ -115,6 +115,7 @@ func timerFeature(timer *delay.Timer, master *atomic.Pointer[delay.Delivered]) r
 func (b *Broker) popFeature() replication.Feature {
 	f := replication.Feature{
 		Name: "pops", Recover: b.pops.Recover, Forget: byScan(b.pops.ForgetIf), Lead: b.pops.Lead, Return: b.pops.ReturnBuffered,
+		Unreturned:     b.pops.Unreturned,
 		QueueRestarted: b.rewindReaders(-1, b.pops.ReviveTopic), // the revive service commits the last processed offset
 	}
 	if b.timer != nil {

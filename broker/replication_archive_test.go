@@ -72,6 +72,10 @@ func TestArchivedOffsetsWaitForThePopsOfAnActingMaster(t *testing.T) {
 		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
 		require.NoError(t, p.slave.pops.ReturnBuffered(t.Context(), "0.0.0.0:10911"))
 		p.requireArchivedOffsetFor(time.Minute, 2)
+		p.stop(p.slave)
+		p.startSlave()
+		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+		p.requireArchivedOffsetFor(time.Minute, 2)
 
 		p.gate.open()
 		p.ackAt(p.master, receipts[0])

@@ -91,6 +91,39 @@ func TestPopsPassBetweenMasterAndActingSlave(t *testing.T) {
 	}
 }
 
+// Otherwise the loss of the slave's disk, or a restore from the master's archive, would skip the popped message.
+func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
+		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "first")
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "second")
+		p.popAt(p.master, "first")
+		p.awaitCaughtUp()
+		p.awaitMetadataSync()
+		p.stop(p.master)
+		p.acting()
+		p.popAt(p.slave, "second")
+		committed := func() int64 {
+			offset, _ := p.master.offsets.Query("G", "T", 0)
+			return offset
+		}
+
+		p.rejected.Store(protocol.SendMessage)
+		p.serveNames("names:9876")
+		p.change = func(c *Config) { c.EnableSlaveActingMaster, c.NamesrvAddr = true, "names:9876" }
+		p.startMaster(p.masterDisk)
+		p.until("the takeover", func() bool { return !p.slave.replication.ActsAsMaster() })
+		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
+		p.awaitMetadataSync()
+		require.EqualValues(t, 1, committed())
+
+		p.rejected.Store(0)
+		p.until("the master has the offset", func() bool { return committed() == 2 })
+		require.False(t, p.slave.pops.HasBuffered())
+	})
+}
+
 // A slave forwards pop requests from clients whose route is stale to the master.
 func TestASlaveForwardsPopsToItsMaster(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {

@@ -143,10 +143,10 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
 		Tombstones:    b.topics.Removed,
 		Random:        func() int64 { return b.rand.Int64N(math.MaxInt64) },
-		Metadata: func(ctx context.Context, archived archive.MetadataReader) (map[string][]byte, error) {
+		Metadata: func(ctx context.Context) (map[string][]byte, error) {
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
-				OldestUnacked: b.pops.OldestUnacked, Archived: archived,
+				OldestUnacked: b.pops.OldestUnacked,
 			}.Encode(ctx)
 		},
 		CheckCurrent: func() error {

@@ -73,6 +73,20 @@ func (n *Interim) Full() bool {
 	return len(n.entries) >= maxInterim
 }
 
+// Records returns copies of the buffered checkpoints, and of the acks whose checkpoints are not buffered.
+func (n *Interim) Records() (checkpoints []Checkpoint, acks []Ack) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, entry := range n.entries {
+		if entry.Checkpoint != nil {
+			checkpoints = append(checkpoints, *entry.Checkpoint)
+		} else {
+			acks = append(acks, *entry.Ack)
+		}
+	}
+	return checkpoints, acks
+}
+
 // Take adds a checkpoint or ack, given as a message for the revive topic.
 func (n *Interim) Take(m *message.Message, queue int32, brokerName string) error {
 	return n.take(m, queue, brokerName, m.PhyOffset > 0 && !n.queuesRead.Load()) // the master's timer may have delivered it, too

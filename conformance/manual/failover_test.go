@@ -138,7 +138,7 @@ type controlledHost struct {
 func TestMigrationOfControllerMode(t *testing.T) {
 	requireFailover(t)
 	t.Parallel()
-	c := target.New(t, target.Binary, target.Options{Broker: map[string]string{"brokerName": "other"}})
+	c := target.New(t, target.Binary, target.Options{Broker: map[string]string{"brokerClusterName": "Other", "brokerName": "other"}})
 	controllers, err := target.StartControllers(target.Java, c.Home, 1, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, controllers.Close()) })

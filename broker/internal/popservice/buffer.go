@@ -10,6 +10,7 @@ package popservice
 
 import (
 	"context"
+	"math/bits"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -36,10 +37,24 @@ func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
 		ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, remoteTimeout)
 		defer cancel()
 		m.Topic, m.QueueID, m.BornTimestampMs = s.ReviveTopic, reviveQueue, s.nowMs()
-		return s.Cluster.Send(ctx, master, m)
+		if err := s.Cluster.Send(ctx, master, m); err != nil {
+			return err
+		}
+		s.returnedAt.Store(s.Clock.Now())
+		return nil
 	})
 	_ = s.buffer.Save() // so that a restart does not send them again; the periodic save retries, and logs the error
 	return err
+}
+
+// Unreturned names the queues with unacknowledged messages in buffered checkpoints.
+func (s *Service) Unreturned(withhold func(group, topic string, queueID int32)) {
+	checkpoints, _ := s.buffer.Records()
+	for i := range checkpoints {
+		if c := &checkpoints[i]; bits.OnesCount32(uint32(c.Acked)) < int(c.Count) {
+			withhold(c.Group, c.Topic, c.QueueID)
+		}
+	}
 }
 
 // RunReturn keeps sending buffered POP checkpoints and acks to master(), which is "" while no master is connected. It

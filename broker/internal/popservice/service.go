@@ -142,7 +142,7 @@ type Role interface {
 	CheckStillMaster() error
 	Durability() durable.For
 	AwaitOffsets(ctx context.Context) error
-	AwaitReturnedRecords(ctx context.Context) bool
+	HasReplicatedSince(t time.Time) bool // only on a slave
 	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
 }
 
@@ -178,6 +178,7 @@ type Service struct {
 	changing        [64]sync.Mutex // by queue and offset: the retry of a stalled change of invisible time must replace it
 	orders          *pop.Orders
 	buffer          *pop.Interim
+	returnedAt      atomic.Value // the time.Time at which a master last accepted a buffered record
 	nextReviveQueue atomic.Uint32
 	recordsWritten  atomic.Int64 // the number of checkpoints and acks written since startup
 

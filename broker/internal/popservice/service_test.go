@@ -53,8 +53,7 @@ func (master) CheckReadable() error    { return nil }
 func (master) CheckWritable() error    { return nil }
 func (master) Durability() durable.For { return 0 }
 
-func (master) AwaitOffsets(context.Context) error        { return nil }
-func (master) AwaitReturnedRecords(context.Context) bool { return true }
+func (master) AwaitOffsets(context.Context) error { return nil }
 
 type actingMaster struct{ master }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// unacked.go: finds the unacknowledged pops, which the offsets in the archive must not pass. The result depends on one prefix
-// of the commit log, and not on the clock. A change of invisible time stores the new checkpoint before the ack of the old one,
+// unacked.go: finds the unacknowledged pops, which the offsets in the archive must not pass. Checkpoints, acks and the time
+// come from one prefix of the commit log. A change of invisible time stores the new checkpoint before the ack of the old one,
 // so every prefix has the message as unacknowledged.
 
 package popservice
@@ -12,12 +12,16 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"time"
 
 	"rocketd/broker/pop"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/storage/rocksdb/pending"
 	"rocketd/protocol/message"
 )
+
+// lateCheckpointMs is more than a pop needs to store its own checkpoint.
+const lateCheckpointMs = 1000
 
 // unackedPops is the result of the timer queue's records before next.
 type unackedPops struct {
@@ -28,31 +32,46 @@ type unackedPops struct {
 
 // OldestUnacked returns a function for the lowest offset that a group has popped from a queue and not acknowledged, which is
 // math.MaxInt64 if there is none. After its invisible time, a message is a pending retry and no longer counts. known is false
-// while the commit log may lack pops of an acting master.
+// until a slave has replicated the records that it has returned to its master, also before a restart.
 // OldestUnacked reads the disk, and is not safe for concurrent use.
-func (s *Service) OldestUnacked(ctx context.Context) (_ func(group, topic string, queueID int32) int64, known bool, err error) {
+func (s *Service) OldestUnacked(ctx context.Context) (_ func(group, topic string, queueID int32) int64, known bool, _ error) {
 	if s.timer == nil {
-		return s.oldestIn(nil), true, nil
+		return s.oldestIn(), true, nil
 	}
-	// In this order, because records move from the buffer to the master's commit log, and from there to this one.
-	if known = !s.HasBuffered() && s.Role.AwaitReturnedRecords(ctx); known {
-		if err = s.updateUnacked(ctx); err != nil {
-			err = fmt.Errorf("reading the pop checkpoints and acks: %w", err)
-		}
+	checkpoints, acks := s.buffer.Records() // first, because they move from the buffer to the commit log
+	returnedAt := s.lastReturn()
+	if s.Role.MayActAsMaster() && !s.Role.HasReplicatedSince(returnedAt) {
+		return nil, false, nil
 	}
-	if !known || err != nil || s.HasBuffered() { // a slave that has begun to act moves records from its timer to the buffer
+	if err := s.updateUnacked(ctx); err != nil {
 		s.unacked.set = nil
-		return nil, false, err
+		return nil, false, fmt.Errorf("reading the pop checkpoints and acks: %w", err)
 	}
-	return s.oldestIn(s.unacked.set), true, nil
+	for i := range acks {
+		s.unacked.set.ack(&acks[i])
+	}
+	fromTimer, _ := s.buffer.Records() // an acting master's timer delivers to the buffer
+	buffered := unackedSet{}
+	for _, c := range append(checkpoints, fromTimer...) {
+		buffered.add(&c, c.StartOffset, 0) // it leaves the buffer with its redelivery
+	}
+	return s.oldestIn(s.unacked.set, buffered), s.lastReturn().Equal(returnedAt), nil
 }
 
-func (s *Service) oldestIn(set unackedSet) func(group, topic string, queueID int32) int64 {
+// lastReturn returns the zero time if no record was returned since the start.
+func (s *Service) lastReturn() time.Time {
+	at, _ := s.returnedAt.Load().(time.Time)
+	return at
+}
+
+func (s *Service) oldestIn(sets ...unackedSet) func(group, topic string, queueID int32) int64 {
 	oldest := map[pop.Queue]int64{}
-	for key, b := range set {
-		offset := key.first + int64(bits.TrailingZeros64(b.mask))
-		if other, ok := oldest[key.Queue]; (!ok || offset < other) && !s.isDeletedSince(key.Queue, b.logEnd) {
-			oldest[key.Queue] = offset
+	for _, set := range sets {
+		for key, b := range set {
+			offset := key.first + int64(bits.TrailingZeros64(b.mask))
+			if other, ok := oldest[key.Queue]; (!ok || offset < other) && !s.isDeletedSince(key.Queue, b.logEnd) {
+				oldest[key.Queue] = offset
+			}
 		}
 	}
 	return func(group, topic string, queueID int32) int64 {
@@ -70,13 +89,14 @@ func (s *Service) isDeletedSince(q pop.Queue, logEnd int64) bool {
 	return logEnd > 0 && logEnd < max(topicAt, groupAt)
 }
 
-// updateUnacked applies the new records. It rebuilds the set instead if that has fewer records to read.
+// updateUnacked applies the new records. It rebuilds the set if that has fewer records to read, or if the set may lack acks:
+// those of a late checkpoint, or those that bypassed the timer at the end of the invisible time.
 func (s *Service) updateUnacked(ctx context.Context) error {
 	u, state := &s.unacked, s.timer.State()
 	_, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 	if u.set != nil && end-u.next <= state.Waiting+state.Unentered && u.last == s.timerRecordID(u.next-1) {
-		rolled, err := s.applyRecords(ctx, s.recordsFrom(nil, u.next), false)
-		if err != nil || !rolled {
+		late, err := s.applyRecords(ctx, s.recordsFrom(nil, u.next), false)
+		if err != nil || (!late && !u.set.hasExpired(s.nowMs())) {
 			return err
 		}
 	}
@@ -86,17 +106,17 @@ func (s *Service) updateUnacked(ctx context.Context) error {
 	}
 	u.set = unackedSet{}
 	records := s.recordsFrom(inWheel, next)
-	rolled, err := s.applyRecords(ctx, records, true)
-	if err != nil || !rolled {
+	late, err := s.applyRecords(ctx, records, true)
+	if err != nil || !late {
 		return err
 	}
 	return records.eachInTimer(ctx, s.applyAck)
 }
 
-// applyRecords reports whether the timer has rolled a checkpoint. The rolled copy can follow its acks, which must then be
-// applied again.
-func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuilding bool) (rolled bool, _ error) {
-	// A checkpoint reaches its revive queue before its acks. An invisible time of at most a second bypasses the timer.
+// applyRecords reports whether the timer has a late checkpoint, which it has rolled or an acting master has returned. That can
+// follow its acks, which must then be applied again.
+func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuilding bool) (late bool, _ error) {
+	// The timer delivers a checkpoint a second before its acks. With a shorter invisible time, it bypasses the timer.
 	checkpointsErr := records.eachInReviveQueues(ctx, func(m *message.Message) {
 		if _, fromTimer := m.Property(message.PropTimerDequeueMs); rebuilding || !fromTimer {
 			s.applyCheckpoint(m, records.timeMs)
@@ -104,8 +124,7 @@ func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuildi
 	})
 	timerErr := records.eachInTimer(ctx, func(m *message.Message) {
 		if s.applyCheckpoint(m, records.timeMs) {
-			_, isCopy := m.Property(message.PropTimerRollTimes)
-			rolled = rolled || isCopy
+			late = true
 		}
 		s.applyAck(m)
 	})
@@ -113,11 +132,11 @@ func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuildi
 	u := &s.unacked
 	u.set.expire(records.timeMs)
 	u.next, u.last = records.timerQueue.end, records.last
-	return rolled, errors.Join(checkpointsErr, timerErr, acksErr)
+	return late, errors.Join(checkpointsErr, timerErr, acksErr)
 }
 
-// applyCheckpoint reports whether m is a checkpoint for this Broker's messages.
-func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) bool {
+// applyCheckpoint ignores other records.
+func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) (late bool) {
 	var c pop.Checkpoint
 	if message.TagsCode(m.Tags()) != checkpointTagsCode || fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
 		return false
@@ -127,7 +146,7 @@ func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) bool {
 		popStart = unknownStart
 	}
 	s.unacked.set.add(&c, popStart, timeMs)
-	return true
+	return m.StoreTimestampMs > c.PopTimeMs+lateCheckpointMs
 }
 
 // applyAck ignores other records.

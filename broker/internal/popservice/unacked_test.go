@@ -129,11 +129,9 @@ func (c *consumer) oldest() int64 {
 // archived returns the offset that the archive gets.
 func (c *consumer) archived(ctx context.Context) int64 {
 	committed := c.committed()
-	c.inflight.ForgetIf(func(pop.Queue) bool { return true }) // as on a slave
 	oldest, known, err := c.OldestUnacked(ctx)
 	require.NoError(c.t, err)
 	require.True(c.t, known)
-	c.inflight.ForgetIf(func(pop.Queue) bool { return true })
 	return min(committed, oldest("G", "T", 0))
 }
 
@@ -189,6 +187,34 @@ func TestOldestUnackedEndsWithTheRedelivery(t *testing.T) {
 		oldest, _, err := c.OldestUnacked(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, math.MaxInt64, oldest("G", "T", 0))
+	})
+}
+
+func TestOldestUnackedHasAnAckFromTheGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newConsumer(t, 0)
+		c.popTwo(4000)
+		require.Zero(t, c.archived(t.Context()))
+		c.timer.Arrive()
+		time.Sleep(4500 * time.Millisecond)
+		for _, r := range c.receipts {
+			c.ack(r, r.Offset)
+		}
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 2, c.archived(t.Context()))
+	})
+}
+
+func TestOldestUnackedHasAnAckThatPrecedesItsReturnedCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newConsumer(t, 0)
+		ck := &pop.Checkpoint{Topic: "T", Group: "G", BrokerName: c.BrokerName, Count: 2, Diffs: []int32{0, 1}, PopTimeMs: c.nowMs(), InvisibleMs: 9000}
+		c.ack(protocol.PopReceipt{PopTimeMs: ck.PopTimeMs, InvisibleMs: ck.InvisibleMs, Retry: protocol.PopFromTopic, BrokerName: c.BrokerName}, 0)
+		require.Zero(t, c.archived(t.Context()))
+		time.Sleep(2 * time.Second)
+		require.NoError(t, c.writeCheckpoint(ck, 0))
+		c.Offsets.Commit("G", "T", 0, 2)
+		require.EqualValues(t, 1, c.archived(t.Context()))
 	})
 }
 

@@ -77,3 +77,12 @@ func (u unackedSet) remove(key blockKey, bit uint64) {
 func (u unackedSet) expire(timeMs int64) {
 	maps.DeleteFunc(u, func(_ blockKey, b unackedBlock) bool { return b.redeliverMs < timeMs })
 }
+
+func (u unackedSet) hasExpired(timeMs int64) bool {
+	for _, b := range u {
+		if b.redeliverMs < timeMs {
+			return true
+		}
+	}
+	return false
+}

@@ -292,10 +292,14 @@ func (s *slave) syncOffsets(ctx context.Context, version string, next *progress)
 // pushOffsets sends the master the offsets that were committed on this slave and are ahead of the master's.
 func (s *slave) pushOffsets(ctx context.Context, master *meta.Committed) error {
 	ahead := s.Offsets.Ahead(master)
-	if len(ahead) > 0 {
-		s.returnBeforeOffsets(ctx)
+	if len(ahead) == 0 {
+		return nil
 	}
+	withheld := s.returnBeforeOffsets(ctx)
 	for _, o := range ahead {
+		if withheld.has(o.Group, o.Topic, o.QueueID) {
+			continue
+		}
 		_, knownGroup := s.Groups.Get(o.Group)
 		if _, knownTopic := s.Topics.Get(o.Topic); !knownGroup || !knownTopic {
 			continue // the master would reject this offset

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"rocketd/broker/meta"
 	"rocketd/internal/base/notify"
@@ -28,6 +29,7 @@ type progress struct {
 
 	generation int64          // identifies the HA connection during which the snapshot was fetched
 	version    appliedVersion // the metadata version that the slave has after applying the snapshot
+	fetchedAt  time.Time      // before the request for the master's max offset
 }
 
 // appliedVersion identifies the master's metadata that a slave has applied. It is immutable.
@@ -79,6 +81,8 @@ type pendingProgress struct {
 	// generation is incremented for each HA connection, because each may lead to a different commit log.
 	generation atomic.Int64
 	refetch    atomic.Bool // offsets have changed on this slave, so the master's are needed even if they are unchanged
+	// replicatedAt is the fetchedAt of the last snapshot whose commit log this slave has.
+	replicatedAt atomic.Pointer[time.Time]
 }
 
 func (w *pendingProgress) put(p *progress, offset int64) {
@@ -125,6 +129,7 @@ func (w *pendingProgress) take(flushed int64) *progress {
 	}
 	w.progress = nil
 	w.offset.Store(0)
+	w.replicatedAt.Store(new(p.fetchedAt))
 	return p
 }
 
@@ -140,6 +145,7 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 		return nil
 	}
 	p.offsets, p.generation, p.version = next.offsets, next.generation, next.version
+	p.fetchedAt = s.Clock.Now()
 	end, err := s.fetchMasterOffset(ctx)
 	if err != nil {
 		return err

@@ -92,7 +92,8 @@ func (r staticMaster) takeOverFrom(ctx context.Context, addr string) error {
 	if err := r.checkPeerName(ctx, addr); err != nil {
 		return err
 	}
-	if _, err := r.call(ctx, addr, protocol.NewRequest(protocol.ExchangeBrokerHAInfo, r.haInfo(r.maxOffset()))); err != nil {
+	response, err := r.call(ctx, addr, protocol.NewRequest(protocol.ExchangeBrokerHAInfo, r.haInfo(r.maxOffset())))
+	if err != nil {
 		return err
 	}
 	p, err := r.fetchProgress(ctx, addr)
@@ -100,6 +101,9 @@ func (r staticMaster) takeOverFrom(ctx context.Context, addr string) error {
 		return err
 	}
 	if p.offsets, err = r.fetchSlaveCommits(ctx, addr); err != nil {
+		return err
+	}
+	if err := dropWithheld(p.offsets, response); err != nil {
 		return err
 	}
 	if err := r.awaitReplicating(ctx, addr); err != nil {
@@ -201,6 +205,7 @@ func (m *Manager) ExchangeHAInfo(ctx context.Context, c *remoting.Call, h *proto
 		return nil, protocol.Errorf(protocol.SystemBusy, "this slave is still sending its POP records to the master: retry")
 	} else if err != nil {
 		m.Log.Warn().Err(err).Msg("this slave failed to send buffered pop checkpoints and acks to the returning master; it will retry when replication has resumed")
+		return &protocol.HAInfo{}, c.SetJSONBody(m.features.withheld())
 	}
 	return &protocol.HAInfo{}, nil
 }
@@ -213,36 +218,6 @@ func (s *slave) returnToMaster(ctx context.Context, master string) error {
 		err = s.features.returnTo(ctx, master)
 	}
 	return err
-}
-
-// returnBeforeOffsets lets the checkpoints of pops reach the master before the offsets that these pops have advanced. A master
-// that was only frozen or cut off returns without a takeover.
-func (s *slave) returnBeforeOffsets(ctx context.Context) {
-	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, stopActingTimeout)
-	defer cancel()
-	_ = s.features.returnTo(ctx, s.masterAddr()) // the feature's service retries, and logs the error
-}
-
-// AwaitReturnedRecords reports whether this Broker's commit log has the records that acting masters have returned so far. It is
-// false during a takeover, and on a slave that may act unless that reaches its master's max offset within stopActingTimeout.
-func (m *Manager) AwaitReturnedRecords(ctx context.Context) bool {
-	if !m.MayActAsMaster() {
-		return !m.takingOver.Load()
-	}
-	master := m.ConnectedMaster()
-	if master == "" || !m.Follows() {
-		return false
-	}
-	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, stopActingTimeout)
-	defer cancel()
-	_, masterEnd, err := m.fetchLogRange(ctx, master)
-	for err == nil && masterEnd > 0 && ctx.Err() == nil { // a failed request to a Java master also yields 0
-		if end, _ := m.store.LastAppend(); end >= masterEnd {
-			return true
-		}
-		run.Sleep(ctx, m.Clock, takeoverRetryInterval)
-	}
-	return false
 }
 
 // awaitTakeover holds a consumer's request back while this master may lack the state of its acting master.

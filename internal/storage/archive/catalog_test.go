@@ -137,8 +137,7 @@ func BenchmarkLargeCatalog(b *testing.B) {
 	a := New(Config{Root: root, Bucket: largeBucket{NewDirectory(vfs.OS, b.TempDir())}, Explicit: true}, Deps{
 		Clock: clock, IsMaster: func() bool { return true }, CheckCurrent: func() error { return nil }, Random: rand.Int64,
 		Policy: func(string) Policy { return Policy{} }, PolicyVersion: func() string { return "" }, Consumed: func(string) map[int32]int64 { return nil },
-		Tombstones: func() map[string]int64 { return nil },
-		Metadata:   func(context.Context, MetadataReader) (map[string][]byte, error) { return nil, nil },
+		Tombstones: func() map[string]int64 { return nil }, Metadata: func(context.Context) (map[string][]byte, error) { return nil, nil },
 	})
 	defer a.cache.close()
 	defer a.catalog.pages.close()

@@ -11,7 +11,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -68,6 +67,9 @@ func (a *Archive) newestManifest(files metaFiles) string {
 	return files.newestManifest()
 }
 
+// ErrMetadataPending postpones a slave's manifest to a later round.
+var ErrMetadataPending = errors.New("the metadata depends on records that this slave has yet to replicate")
+
 func (a *Archive) publish(ctx context.Context) error {
 	p, head, version := &a.published, a.owner.head.Load(), a.catalog.currentVersion()
 	if !a.writes() || !a.listing.settled || a.replica.legacyMaster.Load() || (head == nil && a.catalog.isEmpty() && a.owner.takeover == nil) {
@@ -85,7 +87,10 @@ func (a *Archive) publish(ctx context.Context) error {
 	if !changed && now.Sub(p.metadataAt) < a.metadataInterval() {
 		return nil
 	}
-	metadata, err := a.deps.Metadata(ctx, a.readMetadata)
+	metadata, err := a.deps.Metadata(ctx)
+	if errors.Is(err, ErrMetadataPending) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("failed to encode the metadata for the archive: %w", err)
 	}
@@ -102,25 +107,6 @@ func (a *Archive) publish(ctx context.Context) error {
 	}
 	p.catalogVersion, p.metadataAt = version, now
 	return nil
-}
-
-// MetadataReader returns one kind of the archive's current metadata, or nil if that is missing or damaged.
-type MetadataReader func(ctx context.Context, kind string) ([]byte, error)
-
-func (a *Archive) readMetadata(ctx context.Context, kind string) ([]byte, error) {
-	head := a.owner.head.Load()
-	if head == nil {
-		return nil, nil
-	}
-	infos, err := a.objects.List(ctx, metaPrefix)
-	if err != nil {
-		return nil, fmt.Errorf("failed to list the manifests: %w", err)
-	}
-	data, err := parseMetaFiles(infos).read(ctx, a.objects, head.Metadata[kind])
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errDamaged) {
-		return nil, nil
-	}
-	return data, err
 }
 
 func (a *Archive) metadataInterval() time.Duration {

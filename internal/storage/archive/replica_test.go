@@ -25,7 +25,7 @@ func startReplica(t *testing.T, disk vfs.FS, addr string, bucket Objects, master
 		IsMaster:     func() bool { return master == nil },
 		CheckCurrent: func() error { return nil },
 		Tombstones:   func() map[string]int64 { return nil },
-		Metadata:     func(context.Context, MetadataReader) (map[string][]byte, error) { return map[string][]byte{}, nil },
+		Metadata:     func(context.Context) (map[string][]byte, error) { return map[string][]byte{}, nil },
 	})
 	t.Cleanup(a.cache.close)
 	a.Open(laterLog{}, disk)

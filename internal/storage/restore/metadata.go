@@ -59,24 +59,7 @@ type Source struct {
 	IsSystem func(topic string) bool
 	// OldestUnacked returns a function for the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop
 	// commits its offset at once, and the archive lacks the checkpoint that would redeliver its messages.
-	OldestUnacked func(context.Context) (_ offsetLimit, known bool, _ error)
-	Archived      archive.MetadataReader
-}
-
-// offsetLimit returns the highest offset at which a group may resume.
-type offsetLimit = func(group, topic string, queueID int32) int64
-
-// limit keeps the offsets from advancing while the unacknowledged pops are unknown.
-func (s Source) limit(ctx context.Context) (offsetLimit, error) {
-	if oldestUnacked, known, err := s.OldestUnacked(ctx); known || err != nil {
-		return oldestUnacked, err
-	}
-	var archived offsetsFile
-	data, err := s.Archived(ctx, kindOffsets)
-	if data != nil {
-		err = fastjson.Unmarshal(data, &archived)
-	}
-	return func(group, topic string, queueID int32) int64 { return archived.Offsets[topic+"@"+group][queueID] }, err
+	OldestUnacked func(context.Context) (_ func(group, topic string, queueID int32) int64, known bool, _ error)
 }
 
 // resumeOffsets returns where the groups resume after a restore.
@@ -87,15 +70,18 @@ func (s Source) resumeOffsets(ctx context.Context, topics map[string]*protocol.T
 			committed[topic] = s.Offsets.ResumeOffsets(topic)
 		}
 	}
-	limit, err := s.limit(ctx) // after the offsets, so that it has every pop that has advanced them
+	oldestUnacked, known, err := s.OldestUnacked(ctx) // after the offsets, so that it has every pop that has advanced them
 	if err != nil {
 		return nil, err
+	}
+	if !known {
+		return nil, archive.ErrMetadataPending
 	}
 	offsets := offsetTable{}
 	for topic, groups := range committed {
 		for group, queues := range groups {
 			for id, offset := range queues {
-				offsets.set(topic+"@"+group, id, min(offset, limit(group, topic, id)))
+				offsets.set(topic+"@"+group, id, min(offset, oldestUnacked(group, topic, id)))
 			}
 		}
 	}
