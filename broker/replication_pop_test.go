@@ -111,7 +111,10 @@ func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
 
 		p.rejected.Store(protocol.SendMessage)
 		p.serveNames("names:9876")
-		p.change = func(c *Config) { c.EnableSlaveActingMaster, c.NamesrvAddr = true, "names:9876" }
+		p.change = func(c *Config) {
+			c.EnableSlaveActingMaster, c.NamesrvAddr = true, "names:9876"
+			c.BrokerIP2, c.BindAddress = c.BrokerIP1, c.BrokerIP1 // the addresses that the master announces
+		}
 		p.startMaster(p.masterDisk)
 		p.until("the takeover", func() bool { return !p.slave.replication.ActsAsMaster() })
 		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
