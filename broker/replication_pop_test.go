@@ -96,14 +96,15 @@ func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
 		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
-		p.mustCall(protocol.SendMessage, sendFields("T", ""), "first")
-		p.mustCall(protocol.SendMessage, sendFields("T", ""), "second")
+		for _, body := range []string{"first", "acked", "unacked"} {
+			p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
+		}
 		p.popAt(p.master, "first")
 		p.awaitCaughtUp()
 		p.awaitMetadataSync()
 		p.stop(p.master)
 		p.acting()
-		p.popAt(p.slave, "second")
+		p.ackAt(p.slave, p.popAt(p.slave, "acked", "unacked")[0])
 		committed := func() int64 {
 			offset, _ := p.master.offsets.Query("G", "T", 0)
 			return offset
@@ -119,10 +120,10 @@ func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
 		p.until("the takeover", func() bool { return !p.slave.replication.ActsAsMaster() })
 		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
 		p.awaitMetadataSync()
-		require.EqualValues(t, 1, committed())
+		require.EqualValues(t, 2, committed())
 
 		p.rejected.Store(0)
-		p.until("the master has the offset", func() bool { return committed() == 2 })
+		p.until("the master has the offset", func() bool { return committed() == 3 })
 		require.False(t, p.slave.pops.HasBuffered())
 	})
 }

@@ -118,6 +118,12 @@ func (o *Offsets) Ahead(master *Committed) (ahead []Offset) {
 	return ahead
 }
 
+// Reaches reports whether this snapshot has an offset for a's group and queue that is at least as high.
+func (c *Committed) Reaches(a Offset) bool {
+	offset, ok := c.table[offsetKey{topic: a.Topic, group: a.Group}][a.QueueID]
+	return ok && offset >= a.Offset
+}
+
 // Add updates this snapshot of another Broker's consumer offsets with an offset that was committed there later.
 func (c *Committed) Add(a Offset) {
 	set(c.table, offsetKey{topic: a.Topic, group: a.Group}, a.QueueID, a.Offset)

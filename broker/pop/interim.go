@@ -37,8 +37,9 @@ type Interim struct {
 	// timer. The master may have those in a part of its revive queues that this slave gets later.
 	queuesRead atomic.Bool
 
-	mu      sync.Mutex
-	entries map[ID]*interimEntry
+	mu       sync.Mutex
+	entries  map[ID]*interimEntry
+	returned returnedCheckpoints
 }
 
 // interimEntry is a checkpoint, or acks whose checkpoint is still in the timer or in the revive queue.
@@ -54,7 +55,7 @@ type interimEntry struct {
 
 // NewInterim returns an empty buffer that is persisted in f.
 func NewInterim(f *table.File) *Interim {
-	n := &Interim{giving: make(chan struct{}, 1), entries: map[ID]*interimEntry{}}
+	n := &Interim{giving: make(chan struct{}, 1), entries: map[ID]*interimEntry{}, returned: returnedCheckpoints{}}
 	n.Kept = table.Keep(f, n.read, n.print)
 	return n
 }
@@ -73,8 +74,8 @@ func (n *Interim) Full() bool {
 	return len(n.entries) >= maxInterim
 }
 
-// Records returns copies of the buffered checkpoints, and of the acks whose checkpoints are not buffered.
-func (n *Interim) Records() (checkpoints []Checkpoint, acks []Ack) {
+// Records returns copies of the buffered checkpoints, of the returned ones, and of the acks whose checkpoints are not buffered.
+func (n *Interim) Records() (checkpoints, returned []Checkpoint, acks []Ack) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, entry := range n.entries {
@@ -84,7 +85,7 @@ func (n *Interim) Records() (checkpoints []Checkpoint, acks []Ack) {
 			acks = append(acks, *entry.Ack)
 		}
 	}
-	return checkpoints, acks
+	return checkpoints, slices.Collect(maps.Values(n.returned)), acks
 }
 
 // Take adds a checkpoint or ack, given as a message for the revive topic.
@@ -238,6 +239,7 @@ func (n *Interim) giveBack(id ID, put func(m *message.Message, queue int32) erro
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.entries, id)
+	n.returned.add(entry.Checkpoint)
 	since := slices.DeleteFunc(entry.acked(), func(offset int64) bool { return slices.Contains(acked, offset) })
 	if len(since) > 0 {
 		n.entries[id] = &interimEntry{Queue: entry.Queue, DueMs: entry.DueMs, Ack: &Ack{
@@ -271,7 +273,8 @@ func (o *interimEntry) message() (*message.Message, error) {
 
 // interimFile is the content of popsAtSlave.json.
 type interimFile struct {
-	Notes []*interimEntry `json:"notes"`
+	Notes    []*interimEntry `json:"notes"`
+	Returned []Checkpoint    `json:"returned,omitempty"`
 }
 
 func (n *Interim) read(text []byte) error {
@@ -292,12 +295,15 @@ func (n *Interim) read(text []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.entries = entries
+	for i := range content.Returned {
+		n.returned.add(&content.Returned[i])
+	}
 	return nil
 }
 
 func (n *Interim) print(w *bufio.Writer) error {
 	n.mu.Lock()
-	text, err := fastjson.Marshal(interimFile{slices.Collect(maps.Values(n.entries))})
+	text, err := fastjson.Marshal(interimFile{slices.Collect(maps.Values(n.entries)), slices.Collect(maps.Values(n.returned))})
 	n.mu.Unlock()
 	if err != nil {
 		return err

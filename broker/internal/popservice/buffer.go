@@ -10,7 +10,6 @@ package popservice
 
 import (
 	"context"
-	"math/bits"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -47,14 +46,18 @@ func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
 	return err
 }
 
-// Unreturned names the queues with unacknowledged messages in buffered checkpoints.
-func (s *Service) Unreturned(withhold func(group, topic string, queueID int32)) {
-	checkpoints, _ := s.buffer.Records()
-	for i := range checkpoints {
-		if c := &checkpoints[i]; bits.OnesCount32(uint32(c.Acked)) < int(c.Count) {
-			withhold(c.Group, c.Topic, c.QueueID)
-		}
-	}
+// Unreturned is like OldestUnacked, but only for the buffered checkpoints.
+func (s *Service) Unreturned() func(group, topic string, queueID int32) int64 {
+	checkpoints, _, _ := s.buffer.Records()
+	return s.oldestIn(setOf(checkpoints))
+}
+
+// forgetReplicated drops the returned checkpoints once the commit log has them.
+func (s *Service) forgetReplicated() {
+	s.buffer.ForgetReturned(func() bool {
+		at, _ := s.returnedAt.Load().(time.Time) // zero if they were returned before the start
+		return s.Role.HasReplicatedSince(at)
+	})
 }
 
 // RunReturn keeps sending buffered POP checkpoints and acks to master(), which is "" while no master is connected. It
@@ -66,6 +69,7 @@ func (s *Service) RunReturn(ctx context.Context, mayBuffer func() bool, master f
 				s.Log.Warn().Err(err).Msg("failed to send buffered pop checkpoints and acks to the master, retrying")
 			}
 		}
+		s.forgetReplicated()
 		s.pause(ctx)
 	}
 	return nil

@@ -142,7 +142,7 @@ type Role interface {
 	CheckStillMaster() error
 	Durability() durable.For
 	AwaitOffsets(ctx context.Context) error
-	HasReplicatedSince(t time.Time) bool // only on a slave
+	HasReplicatedSince(t time.Time) bool
 	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
 }
 

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
-	"time"
 
 	"rocketd/broker/pop"
 	"rocketd/compat/fastjson"
@@ -28,40 +27,28 @@ type unackedPops struct {
 	next int64
 	last recordID   // of the record before next, which a slave may truncate
 	set  unackedSet // nil if it must be rebuilt
+
+	rebuiltMs int64
 }
 
 // OldestUnacked returns a function for the lowest offset that a group has popped from a queue and not acknowledged, which is
-// math.MaxInt64 if there is none. After its invisible time, a message is a pending retry and no longer counts. known is false
-// until a slave has replicated the records that it has returned to its master, also before a restart.
-// OldestUnacked reads the disk, and is not safe for concurrent use.
-func (s *Service) OldestUnacked(ctx context.Context) (_ func(group, topic string, queueID int32) int64, known bool, _ error) {
+// math.MaxInt64 if there is none. A message is a pending retry, and no longer counts, once it has been redelivered or the commit
+// log has a record from after its invisible time. OldestUnacked reads the disk, and is not safe for concurrent use.
+func (s *Service) OldestUnacked(ctx context.Context) (func(group, topic string, queueID int32) int64, error) {
 	if s.timer == nil {
-		return s.oldestIn(), true, nil
+		return s.oldestIn(), nil
 	}
-	checkpoints, acks := s.buffer.Records() // first, because they move from the buffer to the commit log
-	returnedAt := s.lastReturn()
-	if s.Role.MayActAsMaster() && !s.Role.HasReplicatedSince(returnedAt) {
-		return nil, false, nil
-	}
+	s.forgetReplicated()
+	buffered, returned, acks := s.buffer.Records() // first, because they move from the buffer to the commit log
 	if err := s.updateUnacked(ctx); err != nil {
 		s.unacked.set = nil
-		return nil, false, fmt.Errorf("reading the pop checkpoints and acks: %w", err)
+		return nil, fmt.Errorf("reading the pop checkpoints and acks: %w", err)
 	}
 	for i := range acks {
 		s.unacked.set.ack(&acks[i])
 	}
-	fromTimer, _ := s.buffer.Records() // an acting master's timer delivers to the buffer
-	buffered := unackedSet{}
-	for _, c := range append(checkpoints, fromTimer...) {
-		buffered.add(&c, c.StartOffset, 0) // it leaves the buffer with its redelivery
-	}
-	return s.oldestIn(s.unacked.set, buffered), s.lastReturn().Equal(returnedAt), nil
-}
-
-// lastReturn returns the zero time if no record was returned since the start.
-func (s *Service) lastReturn() time.Time {
-	at, _ := s.returnedAt.Load().(time.Time)
-	return at
+	bufferedNow, returnedNow, _ := s.buffer.Records() // again, because an acting master's timer delivers to the buffer
+	return s.oldestIn(s.unacked.set, setOf(buffered, returned, bufferedNow, returnedNow)), nil
 }
 
 func (s *Service) oldestIn(sets ...unackedSet) func(group, topic string, queueID int32) int64 {
@@ -96,7 +83,7 @@ func (s *Service) updateUnacked(ctx context.Context) error {
 	_, end, _ := s.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 	if u.set != nil && end-u.next <= state.Waiting+state.Unentered && u.last == s.timerRecordID(u.next-1) {
 		late, err := s.applyRecords(ctx, s.recordsFrom(nil, u.next), false)
-		if err != nil || (!late && !u.set.hasExpired(s.nowMs())) {
+		if err != nil || (!late && !u.set.expiresBetween(u.rebuiltMs-MaxReviveLag.Milliseconds(), s.nowMs())) {
 			return err
 		}
 	}
@@ -104,7 +91,7 @@ func (s *Service) updateUnacked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u.set = unackedSet{}
+	u.set, u.rebuiltMs = unackedSet{}, s.nowMs()
 	records := s.recordsFrom(inWheel, next)
 	late, err := s.applyRecords(ctx, records, true)
 	if err != nil || !late {

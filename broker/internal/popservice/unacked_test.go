@@ -129,9 +129,8 @@ func (c *consumer) oldest() int64 {
 // archived returns the offset that the archive gets.
 func (c *consumer) archived(ctx context.Context) int64 {
 	committed := c.committed()
-	oldest, known, err := c.OldestUnacked(ctx)
+	oldest, err := c.OldestUnacked(ctx)
 	require.NoError(c.t, err)
-	require.True(c.t, known)
 	return min(committed, oldest("G", "T", 0))
 }
 
@@ -184,7 +183,7 @@ func TestOldestUnackedEndsWithTheRedelivery(t *testing.T) {
 		require.Zero(t, c.archived(t.Context()))
 		c.timer.Arrive()
 		time.Sleep(time.Minute)
-		oldest, _, err := c.OldestUnacked(t.Context())
+		oldest, err := c.OldestUnacked(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, math.MaxInt64, oldest("G", "T", 0))
 	})

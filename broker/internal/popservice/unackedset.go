@@ -35,6 +35,17 @@ func blockOf(q pop.Queue, popTimeMs, popStart, offset int64) (key blockKey, bit 
 	return blockKey{q, popTimeMs, popStart, offset &^ (blockOffsets - 1)}, 1 << (offset & (blockOffsets - 1))
 }
 
+// setOf includes expired checkpoints, because a slave buffers them only until their redelivery.
+func setOf(buffered ...[]pop.Checkpoint) unackedSet {
+	u := unackedSet{}
+	for _, checkpoints := range buffered {
+		for i := range checkpoints {
+			u.add(&checkpoints[i], checkpoints[i].StartOffset, 0)
+		}
+	}
+	return u
+}
+
 func (u unackedSet) add(c *pop.Checkpoint, popStart, timeMs int64) {
 	redeliverMs := c.PopTimeMs + c.InvisibleMs + pop.GraceMs
 	if redeliverMs < timeMs {
@@ -78,9 +89,9 @@ func (u unackedSet) expire(timeMs int64) {
 	maps.DeleteFunc(u, func(_ blockKey, b unackedBlock) bool { return b.redeliverMs < timeMs })
 }
 
-func (u unackedSet) hasExpired(timeMs int64) bool {
+func (u unackedSet) expiresBetween(fromMs, toMs int64) bool {
 	for _, b := range u {
-		if b.redeliverMs < timeMs {
+		if b.redeliverMs >= fromMs && b.redeliverMs < toMs {
 			return true
 		}
 	}

@@ -41,8 +41,8 @@ type Feature struct {
 	Lead func()
 	// Return sends a returning master what this slave could not store while it was acting master.
 	Return func(ctx context.Context, master string) error
-	// Unreturned names the consumer offsets that the master must not get until Return has succeeded (returned.go).
-	Unreturned func(withhold func(group, topic string, queueID int32))
+	// Unreturned returns a function for the highest consumer offset that the master may get until Return has succeeded.
+	Unreturned func() func(group, topic string, queueID int32) int64
 }
 
 // Service is a feature's background work, with one function for each role of the Broker (services.go).

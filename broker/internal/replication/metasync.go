@@ -273,7 +273,11 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 
 // syncOffsets puts the master's consumer offsets into next, unless they are unchanged on both sides.
 func (s *slave) syncOffsets(ctx context.Context, version string, next *progress) error {
-	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || len(s.Offsets.Ahead(new(meta.Committed))) > 0 {
+	hasCommits := len(s.ownCommits()) > 0
+	if hasCommits {
+		s.returnBeforeOffsets(ctx)
+	}
+	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || hasCommits {
 		offsets, err := s.fetchOffsets(ctx, s.masterAddr())
 		if err != nil {
 			return err
@@ -291,13 +295,8 @@ func (s *slave) syncOffsets(ctx context.Context, version string, next *progress)
 
 // pushOffsets sends the master the offsets that were committed on this slave and are ahead of the master's.
 func (s *slave) pushOffsets(ctx context.Context, master *meta.Committed) error {
-	ahead := s.Offsets.Ahead(master)
-	if len(ahead) == 0 {
-		return nil
-	}
-	withheld := s.returnBeforeOffsets(ctx)
-	for _, o := range ahead {
-		if withheld.has(o.Group, o.Topic, o.QueueID) {
+	for _, o := range s.features.limit(s.Offsets.Ahead(master)) {
+		if master.Reaches(o) {
 			continue
 		}
 		_, knownGroup := s.Groups.Get(o.Group)

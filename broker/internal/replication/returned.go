@@ -15,58 +15,57 @@ import (
 	"rocketd/compat/fastjson"
 )
 
-// withheldOffsets names consumer offsets by topic@group and queue ID. It is also the body of a slave's response to a master's
-// announcement (takeover.go).
-type withheldOffsets struct {
-	Table map[string]map[int32]bool `json:"withheldOffsets"`
+// limitedOffsets is the body of a slave's response to the announcement of a master that has rejected its records.
+type limitedOffsets struct {
+	Offsets []meta.Offset `json:"limitedOffsets"`
 }
 
-func (w withheldOffsets) add(group, topic string, queueID int32) {
-	key := topic + "@" + group
-	if w.Table[key] == nil {
-		w.Table[key] = map[int32]bool{}
-	}
-	w.Table[key][queueID] = true
-}
-
-func (w withheldOffsets) has(group, topic string, queueID int32) bool {
-	return w.Table[topic+"@"+group][queueID]
-}
-
-// withheld returns the offsets whose records the master lacks.
-func (fs Features) withheld() withheldOffsets {
-	w := withheldOffsets{Table: map[string]map[int32]bool{}}
+// limit lowers offsets of this slave to the first message whose record the master lacks.
+func (fs Features) limit(offsets []meta.Offset) []meta.Offset {
 	for _, f := range fs {
-		if f.Unreturned != nil {
-			f.Unreturned(w.add)
+		if f.Unreturned == nil || len(offsets) == 0 {
+			continue
+		}
+		oldest := f.Unreturned()
+		for i, o := range offsets {
+			offsets[i].Offset = min(o.Offset, oldest(o.Group, o.Topic, o.QueueID))
 		}
 	}
-	return w
+	return offsets
 }
 
+// ownCommits returns the offsets that were committed on this slave.
+func (s *slave) ownCommits() []meta.Offset { return s.Offsets.Ahead(new(meta.Committed)) }
+
 // returnBeforeOffsets returns the buffered records to a master that was only frozen or cut off, and so has made no takeover.
-func (s *slave) returnBeforeOffsets(ctx context.Context) withheldOffsets {
+func (s *slave) returnBeforeOffsets(ctx context.Context) {
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, stopActingTimeout)
 	defer cancel()
 	if s.awaitNotActing(ctx) {
 		_ = s.features.returnTo(ctx, s.masterAddr()) // the feature's service retries, and logs the error
 	}
-	return s.features.withheld()
 }
 
-// dropWithheld removes the offsets that a slave's response names. The slave sends them after their records.
-func dropWithheld(offsets *meta.Committed, response []byte) error {
+// applyLimits replaces a slave's offsets with those in its response to the announcement.
+func applyLimits(offsets *meta.Committed, response []byte) error {
 	if len(response) == 0 {
 		return nil
 	}
-	var w withheldOffsets
-	err := fastjson.Unmarshal(response, &w)
-	offsets.DeleteFunc(w.has)
+	var limited limitedOffsets
+	err := fastjson.Unmarshal(response, &limited)
+	for _, o := range limited.Offsets {
+		if offsets.Reaches(o) {
+			offsets.Add(o)
+		}
+	}
 	return err
 }
 
-// HasReplicatedSince reports whether this slave has the commit log that its master had at some time after t.
+// HasReplicatedSince reports whether this Broker is the master, or has the commit log that its master had at some time after t.
 func (m *Manager) HasReplicatedSince(t time.Time) bool {
+	if m.slave == nil {
+		return true
+	}
 	at := m.slave.pending.replicatedAt.Load()
 	return at != nil && at.After(t)
 }

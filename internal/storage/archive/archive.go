@@ -139,7 +139,7 @@ type Deps struct {
 	CheckCurrent func() error
 	// Tombstones returns the DeletedAt of all deleted topics. The result must not be modified.
 	Tombstones func() map[string]int64
-	// Metadata returns what a restore needs besides the messages, by kind, or ErrMetadataPending.
+	// Metadata returns what a restore needs besides the messages, by kind.
 	Metadata func(ctx context.Context) (map[string][]byte, error)
 	Random   func() int64
 }

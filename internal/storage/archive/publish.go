@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -67,9 +66,6 @@ func (a *Archive) newestManifest(files metaFiles) string {
 	return files.newestManifest()
 }
 
-// ErrMetadataPending postpones a slave's manifest to a later round.
-var ErrMetadataPending = errors.New("the metadata depends on records that this slave has yet to replicate")
-
 func (a *Archive) publish(ctx context.Context) error {
 	p, head, version := &a.published, a.owner.head.Load(), a.catalog.currentVersion()
 	if !a.writes() || !a.listing.settled || a.replica.legacyMaster.Load() || (head == nil && a.catalog.isEmpty() && a.owner.takeover == nil) {
@@ -88,9 +84,6 @@ func (a *Archive) publish(ctx context.Context) error {
 		return nil
 	}
 	metadata, err := a.deps.Metadata(ctx)
-	if errors.Is(err, ErrMetadataPending) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("failed to encode the metadata for the archive: %w", err)
 	}

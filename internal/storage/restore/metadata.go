@@ -13,7 +13,6 @@ import (
 
 	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
 	"rocketd/store"
 )
@@ -59,7 +58,7 @@ type Source struct {
 	IsSystem func(topic string) bool
 	// OldestUnacked returns a function for the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop
 	// commits its offset at once, and the archive lacks the checkpoint that would redeliver its messages.
-	OldestUnacked func(context.Context) (_ func(group, topic string, queueID int32) int64, known bool, _ error)
+	OldestUnacked func(context.Context) (func(group, topic string, queueID int32) int64, error)
 }
 
 // resumeOffsets returns where the groups resume after a restore.
@@ -70,12 +69,9 @@ func (s Source) resumeOffsets(ctx context.Context, topics map[string]*protocol.T
 			committed[topic] = s.Offsets.ResumeOffsets(topic)
 		}
 	}
-	oldestUnacked, known, err := s.OldestUnacked(ctx) // after the offsets, so that it has every pop that has advanced them
+	oldestUnacked, err := s.OldestUnacked(ctx) // after the offsets, so that it has every pop that has advanced them
 	if err != nil {
 		return nil, err
-	}
-	if !known {
-		return nil, archive.ErrMetadataPending
 	}
 	offsets := offsetTable{}
 	for topic, groups := range committed {
