@@ -153,6 +153,13 @@ func (d *decisions) setUndecided(t transaction, st state) {
 	d.set(t.queueID, t.offsets[0], st)
 }
 
+// setForwarded ends a transaction on an acting master, without an op record.
+func (d *decisions) setForwarded(t transaction) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.raise(t.queueID, t.offsets[0], stateOldFinal)
+}
+
 // Untouched reports whether a half message is undecided and has not been checked since the start.
 func (s *Service) Untouched(half *message.Message) bool {
 	t := s.lookup(half)

@@ -52,14 +52,19 @@ func (s *Service) handOver(ctx context.Context, queueID int32, send func(half *m
 	return failure
 }
 
-// forward sends the half message at a queue offset, unless it is decided or lost.
+// forward sends the half message at a queue offset, unless it is decided, forwarded or lost. A slave's check offset lags, so a scan
+// can find both a half message and its copies.
 func (s *Service) forward(ops *opReader, queueID int32, at int64, send func(half *message.Message) error) (sent bool, err error) {
 	if done, err := ops.take(at); done || err != nil {
 		return false, err
 	}
 	half, err := s.halfAt(queueID, at)
-	if err != nil || half == nil || s.lookup(half).state.decided() {
+	if err != nil || half == nil {
 		return false, err
+	}
+	t := s.lookup(half)
+	if t.state.decided() {
+		return false, nil
 	}
 	err = send(half)
 	if errors.Is(err, ErrNoTarget) {
@@ -67,5 +72,9 @@ func (s *Service) forward(ops *opReader, queueID int32, at int64, send func(half
 		s.record(half, diagnostics.CauseUnresolved, "an acting master cannot forward the half message: "+err.Error())
 		return false, nil
 	}
-	return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	s.decisions.setForwarded(t)
+	return true, nil
 }
