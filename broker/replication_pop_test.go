@@ -94,7 +94,7 @@ func TestPopsPassBetweenMasterAndActingSlave(t *testing.T) {
 // Otherwise the loss of the slave's disk, or a restore from the master's archive, would skip the popped message.
 func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster = true })
+		p := newPair(t, func(c *Config) { c.EnableSlaveActingMaster, c.EnableRemoteEscape = true, true })
 		p.slave.replication.SetMembers(map[int64]string{0: "master", 1: "slave"})
 		for _, body := range []string{"first", "acked", "unacked"} {
 			p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
@@ -104,6 +104,8 @@ func TestAReturningMasterGetsAPopsOffsetOnlyAfterItsCheckpoint(t *testing.T) {
 		p.awaitMetadataSync()
 		p.stop(p.master)
 		p.acting()
+		p.clock.Advance(popAtMs * time.Millisecond)
+		p.until("the master's checkpoint is buffered, which limits nothing", p.slave.pops.HasBuffered)
 		p.ackAt(p.slave, p.popAt(p.slave, "acked", "unacked")[0])
 		committed := func() int64 {
 			offset, _ := p.master.offsets.Query("G", "T", 0)

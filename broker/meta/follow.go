@@ -118,10 +118,10 @@ func (o *Offsets) Ahead(master *Committed) (ahead []Offset) {
 	return ahead
 }
 
-// Reaches reports whether this snapshot has an offset for a's group and queue that is at least as high.
-func (c *Committed) Reaches(a Offset) bool {
-	offset, ok := c.table[offsetKey{topic: a.Topic, group: a.Group}][a.QueueID]
-	return ok && offset >= a.Offset
+// Query returns a group's offset in this snapshot.
+func (c *Committed) Query(group, topic string, queueID int32) (offset int64, ok bool) {
+	offset, ok = c.table[offsetKey{topic: topic, group: group}][queueID]
+	return offset, ok
 }
 
 // Add updates this snapshot of another Broker's consumer offsets with an offset that was committed there later.

@@ -22,7 +22,7 @@ const (
 	stateDiscarded              // moved to TRANS_CHECK_MAX_TIME_TOPIC since the start; it has no op record
 	stateOldCheckRollback       // as stateCheckRollback, from before the start
 	stateCheckRollback          // rolled back in the response to a check; a commit overrides it
-	stateOldFinal               // committed or rolled back before the start; an op record does not say which
+	stateOldFinal               // committed or rolled back before the start (an op record does not say which), or forwarded
 	stateRolledBack
 	stateCommitted
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/broker/meta"
 	"rocketd/protocol/message"
 )
 
@@ -46,10 +47,13 @@ func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
 	return err
 }
 
-// Unreturned is like OldestUnacked, but only for the buffered checkpoints.
-func (s *Service) Unreturned() func(group, topic string, queueID int32) int64 {
+// Unreturned lists the oldest unacknowledged message of each buffered checkpoint, and possibly later ones.
+func (s *Service) Unreturned() (offsets []meta.Offset) {
 	checkpoints, _, _ := s.buffer.Records()
-	return s.oldestIn(setOf(checkpoints))
+	for key, b := range setOf(checkpoints) {
+		offsets = append(offsets, meta.Offset{Topic: key.Topic, Group: key.Group, QueueID: key.QueueID, Offset: b.oldest(key)})
+	}
+	return offsets
 }
 
 // forgetReplicated drops the returned checkpoints once the commit log has them.
@@ -88,6 +92,7 @@ func (s *Service) Run(ctx context.Context) error {
 		s.Log.Error().Err(err).Msg("failed to store the pop checkpoints and acks that this Broker buffered as a slave, retrying")
 		s.pause(ctx)
 	}
+	s.forgetReplicated()
 	return s.newReviver().Run(ctx)
 }
 

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/bits"
 
 	"rocketd/broker/pop"
 	"rocketd/compat/fastjson"
@@ -55,7 +54,7 @@ func (s *Service) oldestIn(sets ...unackedSet) func(group, topic string, queueID
 	oldest := map[pop.Queue]int64{}
 	for _, set := range sets {
 		for key, b := range set {
-			offset := key.first + int64(bits.TrailingZeros64(b.mask))
+			offset := b.oldest(key)
 			if other, ok := oldest[key.Queue]; (!ok || offset < other) && !s.isDeletedSince(key.Queue, b.logEnd) {
 				oldest[key.Queue] = offset
 			}

@@ -6,6 +6,7 @@ package popservice
 
 import (
 	"maps"
+	"math/bits"
 
 	"rocketd/broker/pop"
 )
@@ -29,6 +30,10 @@ type unackedBlock struct {
 	mask        uint64
 	redeliverMs int64
 	logEnd      int64 // Checkpoint.LogEnd
+}
+
+func (b unackedBlock) oldest(key blockKey) int64 {
+	return key.first + int64(bits.TrailingZeros64(b.mask))
 }
 
 func blockOf(q pop.Queue, popTimeMs, popStart, offset int64) (key blockKey, bit uint64) {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 
+	"rocketd/broker/meta"
 	"rocketd/internal/model/deletion"
 	"rocketd/protocol"
 	"rocketd/store"
@@ -41,8 +42,8 @@ type Feature struct {
 	Lead func()
 	// Return sends a returning master what this slave could not store while it was acting master.
 	Return func(ctx context.Context, master string) error
-	// Unreturned returns a function for the highest consumer offset that the master may get until Return has succeeded.
-	Unreturned func() func(group, topic string, queueID int32) int64
+	// Unreturned lists messages that the master's consumer offsets must not pass until Return has succeeded.
+	Unreturned func() []meta.Offset
 }
 
 // Service is a feature's background work, with one function for each role of the Broker (services.go).

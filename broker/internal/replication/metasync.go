@@ -273,11 +273,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 
 // syncOffsets puts the master's consumer offsets into next, unless they are unchanged on both sides.
 func (s *slave) syncOffsets(ctx context.Context, version string, next *progress) error {
-	hasCommits := len(s.ownCommits()) > 0
-	if hasCommits {
-		s.returnBeforeOffsets(ctx)
-	}
-	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || hasCommits {
+	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || len(s.Offsets.Ahead(new(meta.Committed))) > 0 {
 		offsets, err := s.fetchOffsets(ctx, s.masterAddr())
 		if err != nil {
 			return err
@@ -293,10 +289,17 @@ func (s *slave) syncOffsets(ctx context.Context, version string, next *progress)
 	return nil
 }
 
-// pushOffsets sends the master the offsets that were committed on this slave and are ahead of the master's.
+// pushOffsets sends the master the offsets that were committed on this slave and are ahead of the master's, up to the
+// first message whose record the master lacks.
 func (s *slave) pushOffsets(ctx context.Context, master *meta.Committed) error {
-	for _, o := range s.features.limit(s.Offsets.Ahead(master)) {
-		if master.Reaches(o) {
+	ahead := s.Offsets.Ahead(master)
+	pending := s.features.unreturned() // after the offsets, so that it has every pop that has advanced them
+	if len(pending.Table) > 0 {
+		defer s.returnAndSync(ctx)
+	}
+	for _, o := range ahead {
+		masterOffset, known := master.Query(o.Group, o.Topic, o.QueueID)
+		if o = pending.limit(o, masterOffset); known && o.Offset == masterOffset {
 			continue
 		}
 		_, knownGroup := s.Groups.Get(o.Group)

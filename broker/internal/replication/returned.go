@@ -7,6 +7,7 @@ package replication
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -15,50 +16,71 @@ import (
 	"rocketd/compat/fastjson"
 )
 
-// limitedOffsets is the body of a slave's response to the announcement of a master that has rejected its records.
-type limitedOffsets struct {
-	Offsets []meta.Offset `json:"limitedOffsets"`
+// unreturned has the queue offsets of messages whose records the master lacks, by topic@group and queue ID. It is also the body of
+// a slave's response to the announcement of a master that has rejected the records.
+type unreturned struct {
+	Table map[string]map[int32][]int64 `json:"unreturned"`
 }
 
-// limit lowers offsets of this slave to the first message whose record the master lacks.
-func (fs Features) limit(offsets []meta.Offset) []meta.Offset {
+func (fs Features) unreturned() unreturned {
+	u := unreturned{Table: map[string]map[int32][]int64{}}
 	for _, f := range fs {
-		if f.Unreturned == nil || len(offsets) == 0 {
+		if f.Unreturned == nil {
 			continue
 		}
-		oldest := f.Unreturned()
-		for i, o := range offsets {
-			offsets[i].Offset = min(o.Offset, oldest(o.Group, o.Topic, o.QueueID))
+		for _, o := range f.Unreturned() {
+			key := o.Topic + "@" + o.Group
+			if u.Table[key] == nil {
+				u.Table[key] = map[int32][]int64{}
+			}
+			u.Table[key][o.QueueID] = append(u.Table[key][o.QueueID], o.Offset)
 		}
 	}
-	return offsets
+	return u
 }
 
-// ownCommits returns the offsets that were committed on this slave.
-func (s *slave) ownCommits() []meta.Offset { return s.Offsets.Ahead(new(meta.Committed)) }
-
-// returnBeforeOffsets returns the buffered records to a master that was only frozen or cut off, and so has made no takeover.
-func (s *slave) returnBeforeOffsets(ctx context.Context) {
-	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, stopActingTimeout)
-	defer cancel()
-	if s.awaitNotActing(ctx) {
-		_ = s.features.returnTo(ctx, s.masterAddr()) // the feature's service retries, and logs the error
+// limit lowers a slave's consumer offset to the first unreturned message that the master's offset has not passed.
+func (u unreturned) limit(o meta.Offset, masterOffset int64) meta.Offset {
+	for _, offset := range u.Table[o.Topic+"@"+o.Group][o.QueueID] {
+		if offset >= masterOffset {
+			o.Offset = min(o.Offset, offset)
+		}
 	}
+	return o
 }
 
-// applyLimits replaces a slave's offsets with those in its response to the announcement.
-func applyLimits(offsets *meta.Committed, response []byte) error {
+// limitSlaveCommits applies a slave's response to the announcement.
+func (n *node) limitSlaveCommits(commits *meta.Committed, response []byte) error {
 	if len(response) == 0 {
 		return nil
 	}
-	var limited limitedOffsets
-	err := fastjson.Unmarshal(response, &limited)
-	for _, o := range limited.Offsets {
-		if offsets.Reaches(o) {
-			offsets.Add(o)
+	var u unreturned
+	if err := fastjson.Unmarshal(response, &u); err != nil {
+		return err
+	}
+	for key, queues := range u.Table {
+		topic, group, _ := strings.Cut(key, "@")
+		for id := range queues {
+			if offset, ok := commits.Query(group, topic, id); ok {
+				own, _ := n.Offsets.Query(group, topic, id)
+				commits.Add(u.limit(meta.Offset{Topic: topic, Group: group, QueueID: id, Offset: offset}, own))
+			}
 		}
 	}
-	return err
+	return nil
+}
+
+// returnAndSync returns records, and requests another round for the offsets that they have limited. A master that was only frozen
+// or cut off makes no takeover, and repeats pops until it has these offsets.
+func (s *slave) returnAndSync(ctx context.Context) {
+	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, stopActingTimeout)
+	defer cancel()
+	if !s.awaitNotActing(ctx) {
+		return
+	}
+	if err := s.features.returnTo(ctx, s.masterAddr()); err == nil || ctx.Err() != nil { // the feature's service logs other errors
+		s.syncNow.Notify()
+	}
 }
 
 // HasReplicatedSince reports whether this Broker is the master, or has the commit log that its master had at some time after t.

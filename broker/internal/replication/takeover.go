@@ -103,7 +103,7 @@ func (r staticMaster) takeOverFrom(ctx context.Context, addr string) error {
 	if p.offsets, err = r.fetchSlaveCommits(ctx, addr); err != nil {
 		return err
 	}
-	if err := applyLimits(p.offsets, response); err != nil {
+	if err := r.limitSlaveCommits(p.offsets, response); err != nil {
 		return err
 	}
 	if err := r.awaitReplicating(ctx, addr); err != nil {
@@ -205,7 +205,7 @@ func (m *Manager) ExchangeHAInfo(ctx context.Context, c *remoting.Call, h *proto
 		return nil, protocol.Errorf(protocol.SystemBusy, "this slave is still sending its POP records to the master: retry")
 	} else if err != nil {
 		m.Log.Warn().Err(err).Msg("this slave failed to send buffered pop checkpoints and acks to the returning master; it will retry when replication has resumed")
-		return &protocol.HAInfo{}, c.SetJSONBody(limitedOffsets{m.features.limit(s.ownCommits())})
+		return &protocol.HAInfo{}, c.SetJSONBody(m.features.unreturned())
 	}
 	return &protocol.HAInfo{}, nil
 }
