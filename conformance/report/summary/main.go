@@ -91,8 +91,10 @@ func (s *summary) addTests(tests []*result, corrected []string) {
 		case skip:
 			s.skipped = append(s.skipped, r.name+": "+strings.TrimPrefix(r.reason, "skipped: "))
 		case fail:
-			if i := slices.IndexFunc(corrected, r.failedAs); i >= 0 {
-				used[corrected[i]] = true
+			for _, line := range corrected {
+				used[line] = used[line] || r.failedAs(line)
+			}
+			if slices.ContainsFunc(corrected, r.failedAs) {
 				s.corrected = append(s.corrected, r.name)
 			} else {
 				s.failed = append(s.failed, r.name)

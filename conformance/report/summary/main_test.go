@@ -65,6 +65,9 @@ func TestSummary(t *testing.T) {
 			files{"p.json": failure, "parts": "failed p: 1 s", "corrected": "p TestA got 2"},
 			"0 passed, 0 failed, 0 skipped", "was wrong:\n  p TestA/x\n",
 		},
+		"two corrected results in one test": {
+			files{"p.json": failure, "corrected": "p TestA got 2\np TestA got"}, "0 passed, 0 failed, 0 skipped", "was wrong:\n  p TestA/x\n",
+		},
 		"a corrected test fails for another reason": {
 			files{"p.json": failure, "corrected": "p TestA got 3"}, "0 passed, 2 failed, 0 skipped", "did not fail in this way",
 		},
