@@ -137,6 +137,9 @@ func (n *Node) Connect(ctx context.Context) (*raft.NetworkTransport, error) {
 	stream := &streamLayer{Listener: l, n: n, ctx: ctx}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxPooledConns, Timeout: Timeout, Logger: newRaftLogger(n.Log), ServerAddressProvider: n,
+		// No pipelining. After a failed response, the library can block forever in the pipeline's next request, which stops the
+		// replication to that voter and the leader's shutdown.
+		MaxRPCsInFlight: 1,
 	})
 	n.stream.Store(stream)
 	n.transport.Store(transport)
