@@ -216,10 +216,15 @@ func TestIncompleteRequestsShareOneLimit(t *testing.T) {
 	for _, method := range []string{v2.MessagingService_SendMessage_FullMethodName, v2.MessagingService_ReceiveMessage_FullMethodName} {
 		t.Run(path.Base(method), func(t *testing.T) {
 			t.Parallel()
-			_, endpoint, _ := serveWithSmallLimit(t)
+			srv := startServers(t, rmqtest.StoppedClock())
+			srv.CreateTopic("orders", 1)
+			// A request can count as one of the maximum size. Two of them must fit, or both connections can seem equally large.
+			cfg := proxy.DefaultConfig()
+			cfg.MaxUnreadBytes, cfg.MaxMessageSize = unreadLimit, 2<<20
+			endpoint := serveWith(t, srv, localBroker(srv), cfg)
 			little, much := dial(t, endpoint, "little"), dial(t, endpoint, "much")
-			for range 3 { // completed requests are not counted
-				little.send("orders", strings.Repeat("a", 4<<20))
+			for range 6 { // completed requests are not counted
+				little.send("orders", strings.Repeat("a", 2<<20))
 			}
 			stallingCalls(little, method, 1)
 			much.send("orders", "a book")
