@@ -26,6 +26,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
+	"rocketd/rmqtest"
 )
 
 // checkLayout checks the page in light and dark mode, at phone and desktop widths.
@@ -199,7 +200,9 @@ func TestHostileTextStaysText(t *testing.T) {
 	const markup = `javascript:alert(1)//"'></pre></title></option><script>alert(2)</script><img/src=/x/onerror=alert(3)>{{.}}{1}&amp;`
 	// topic and group names allow no other special characters
 	const sent, shown, name = markup + "\u202e\x1b", markup + "<U+202E><U+001B>", "a%22|%3Cb%3E"
-	s, long, q := inProcess(t), strings.Repeat("W", 1<<20), url.QueryEscape(name)
+	// The clients send only one heartbeat, and a slow browser needs minutes for all pages.
+	s := inProcess(t, rmqtest.Config("channelExpiredTimeout", "3600000"), rmqtest.Config("serverChannelMaxIdleTimeSeconds", "3600"))
+	long, q := strings.Repeat("W", 1<<20), url.QueryEscape(name)
 	s.topic(name, 1, name)
 	id := s.send(name, 0, sent+"\xff"+long, "KEYS", sent, "TAGS", sent, "UNIQ_KEY", sent, sent, sent+long[:20_000], "RETRY_TOPIC", sent)
 	s.deadLetter(name, id)

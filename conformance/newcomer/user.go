@@ -129,8 +129,11 @@ func (u *User) Produce(env ...string) {
 		status, out := u.Run(nil, "mqadmin", "clusterList")
 		return status == 0 && strings.Contains(out, "DefaultCluster")
 	}, Patience, 50*time.Millisecond)
-	require.Equal(u.t, 1000, strings.Count(u.MustRun(env, "tools.sh", Producer), "SendResult [sendStatus=SEND_OK, msgId="))
+	out := u.MustRun(env, "tools.sh", Producer)
+	require.Equal(u.t, 1000, len(sendOK.FindAllString(out, -1)), "the other output: %s", sendOK.ReplaceAllString(out, ""))
 }
+
+var sendOK = regexp.MustCompile(`SendResult \[sendStatus=SEND_OK, msgId=.*\n`)
 
 // Consume runs the quickstart Consumer until it has printed 1,000 distinct messages, then stops it with SIGINT.
 func (u *User) Consume(env ...string) {
