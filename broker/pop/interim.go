@@ -9,7 +9,6 @@ package pop
 import (
 	"bufio"
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,6 +27,9 @@ const maxInterim = 100_000
 // or the returning master reads the checkpoint again, and may not get its acks again.
 const keepDoneMs = 60_000
 
+// returnedFlag is the message flag of a checkpoint that a slave has buffered. In the commit log, it can follow its acks.
+const returnedFlag = -3
+
 // Interim is the buffer of checkpoints and acks on a slave, persisted in popsAtSlave.json.
 type Interim struct {
 	*table.Kept
@@ -40,6 +42,7 @@ type Interim struct {
 	mu       sync.Mutex
 	entries  map[ID]*interimEntry
 	returned returnedCheckpoints
+	renewals renewals // nil unless GiveBack runs
 }
 
 // interimEntry is a checkpoint, or acks whose checkpoint is still in the timer or in the revive queue.
@@ -121,6 +124,7 @@ func (n *Interim) open(c *Checkpoint, queue int32, inQueue bool) {
 		c.ackAll(known.Ack.Offsets)
 	}
 	n.entries[c.id()] = &interimEntry{Queue: queue, DueMs: c.DueMs, Checkpoint: c, InQueue: inQueue}
+	n.renewals.add(c)
 	n.forgetIfDone(c)
 }
 
@@ -176,81 +180,6 @@ func (n *Interim) finished(c *Checkpoint, retryAtMs int64) {
 	}
 }
 
-// GiveBack hands the buffered checkpoints and acks to the master through put, and removes them. It stops at the first error.
-func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, queue int32) error) error {
-	select {
-	case n.giving <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	defer func() { <-n.giving }()
-	for _, id := range n.returnOrder() {
-		if err := n.giveBack(id, put); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// returnOrder lists the entries in order of expiry. The checkpoint from a change of invisible time also precedes the ack of the
-// old checkpoint, because a master with only that ack would not redeliver the message.
-func (n *Interim) returnOrder() (ids []ID) {
-	type messageID struct {
-		Queue
-		offset int64
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	byExpiry := slices.SortedFunc(maps.Keys(n.entries), func(a, b ID) int { return cmp.Compare(n.entries[a].DueMs, n.entries[b].DueMs) })
-	unacked := map[messageID]ID{}
-	for _, id := range byExpiry {
-		if c := n.entries[id].Checkpoint; c != nil && c.count() == 1 && !c.done() {
-			unacked[messageID{c.queue(), c.offset(0)}] = id
-		}
-	}
-	for _, id := range byExpiry {
-		for _, offset := range n.entries[id].acked() {
-			if changed, ok := unacked[messageID{Queue{Topic: id.Topic, Group: id.Group, QueueID: id.QueueID}, offset}]; ok {
-				ids = append(ids, changed)
-			}
-		}
-		ids = append(ids, id)
-	}
-	return ids
-}
-
-// giveBack does nothing if the entry is no longer buffered.
-func (n *Interim) giveBack(id ID, put func(m *message.Message, queue int32) error) error {
-	n.mu.Lock()
-	entry := n.entries[id]
-	if entry == nil {
-		n.mu.Unlock()
-		return nil
-	}
-	m, err := entry.message()
-	acked := entry.acked()
-	n.mu.Unlock()
-	if err == nil {
-		err = put(m, entry.Queue)
-	}
-	if err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.entries, id)
-	n.returned.add(entry.Checkpoint)
-	since := slices.DeleteFunc(entry.acked(), func(offset int64) bool { return slices.Contains(acked, offset) })
-	if len(since) > 0 {
-		n.entries[id] = &interimEntry{Queue: entry.Queue, DueMs: entry.DueMs, Ack: &Ack{
-			Topic: id.Topic, Group: id.Group, BrokerName: id.BrokerName, QueueID: id.QueueID, StartOffset: id.StartOffset, PopTimeMs: id.PopTimeMs,
-			Offsets: since,
-		}}
-	}
-	n.Changed()
-	return nil
-}
-
 // acked returns the offsets of the acknowledged or redelivered messages.
 func (o *interimEntry) acked() (offsets []int64) {
 	if o.Checkpoint == nil {
@@ -265,10 +194,14 @@ func (o *interimEntry) acked() (offsets []int64) {
 }
 
 func (o *interimEntry) message() (*message.Message, error) {
-	if o.Checkpoint != nil {
-		return o.Checkpoint.Message()
+	if o.Checkpoint == nil {
+		return o.Ack.Message(o.DueMs - o.Ack.PopTimeMs)
 	}
-	return o.Ack.Message(o.DueMs - o.Ack.PopTimeMs)
+	m, err := o.Checkpoint.Message()
+	if err == nil {
+		m.Flag = returnedFlag
+	}
+	return m, err
 }
 
 // interimFile is the content of popsAtSlave.json.

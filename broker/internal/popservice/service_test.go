@@ -55,6 +55,8 @@ func (master) Durability() durable.For { return 0 }
 
 func (master) AwaitOffsets(context.Context) error { return nil }
 
+func (master) HasReplicatedSince(time.Time) bool { return true }
+
 type actingMaster struct{ master }
 
 func (actingMaster) AcceptsWrites() bool  { return false }

@@ -18,9 +18,6 @@ import (
 	"rocketd/protocol/message"
 )
 
-// lateCheckpointMs is more than a pop needs to store its own checkpoint.
-const lateCheckpointMs = 1000
-
 // unackedPops is the result of the timer queue's records before next.
 type unackedPops struct {
 	next int64
@@ -103,7 +100,7 @@ func (s *Service) updateUnacked(ctx context.Context) error {
 // follow its acks, which must then be applied again.
 func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuilding bool) (late bool, _ error) {
 	// The timer delivers a checkpoint a second before its acks. With a shorter invisible time, it bypasses the timer.
-	checkpointsErr := records.eachInReviveQueues(ctx, func(m *message.Message) {
+	checkpointsErr := records.eachInReviveQueues(ctx, isCheckpoint, func(m *message.Message) {
 		if _, fromTimer := m.Property(message.PropTimerDequeueMs); rebuilding || !fromTimer {
 			s.applyCheckpoint(m, records.timeMs)
 		}
@@ -114,7 +111,7 @@ func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuildi
 		}
 		s.applyAck(m)
 	})
-	acksErr := records.eachInReviveQueues(ctx, s.applyAck)
+	acksErr := records.eachInReviveQueues(ctx, isAck, s.applyAck)
 	u := &s.unacked
 	u.set.expire(records.timeMs)
 	u.next, u.last = records.timerQueue.end, records.last
@@ -124,7 +121,7 @@ func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuildi
 // applyCheckpoint ignores other records.
 func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) (late bool) {
 	var c pop.Checkpoint
-	if message.TagsCode(m.Tags()) != checkpointTagsCode || fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
+	if !isCheckpoint(message.TagsCode(m.Tags())) || fastjson.Unmarshal(m.Body, &c) != nil || c.Elsewhere(s.BrokerName) {
 		return false
 	}
 	popStart := c.StartOffset
@@ -132,7 +129,8 @@ func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) (late bool) 
 		popStart = unknownStart
 	}
 	s.unacked.set.add(&c, popStart, timeMs)
-	return m.StoreTimestampMs > c.PopTimeMs+lateCheckpointMs
+	_, rolled := m.Property(message.PropTimerRollTimes)
+	return rolled || m.Flag < 0 // only imported and returned checkpoints have a negative flag
 }
 
 // applyAck ignores other records.

@@ -207,11 +207,18 @@ func TestOldestUnackedHasAnAckFromTheGracePeriod(t *testing.T) {
 func TestOldestUnackedHasAnAckThatPrecedesItsReturnedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConsumer(t, 0)
+		synctest.Wait()
 		ck := &pop.Checkpoint{Topic: "T", Group: "G", BrokerName: c.BrokerName, Count: 2, Diffs: []int32{0, 1}, PopTimeMs: c.nowMs(), InvisibleMs: 9000}
 		c.ack(protocol.PopReceipt{PopTimeMs: ck.PopTimeMs, InvisibleMs: ck.InvisibleMs, Retry: protocol.PopFromTopic, BrokerName: c.BrokerName}, 0)
 		require.Zero(t, c.archived(t.Context()))
-		time.Sleep(2 * time.Second)
-		require.NoError(t, c.writeCheckpoint(ck, 0))
+		m, err := ck.Message()
+		require.NoError(t, err)
+		require.NoError(t, c.BufferRecord(m, 0))
+		c.Cluster = sender{send: func(m *message.Message) error {
+			_, err := c.writeRecord(m, 0)
+			return err
+		}}
+		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
 		c.Offsets.Commit("G", "T", 0, 2)
 		require.EqualValues(t, 1, c.archived(t.Context()))
 	})
@@ -230,5 +237,25 @@ func TestANewCheckpointIsReturnedBeforeTheAckOfTheOldOne(t *testing.T) {
 		}}
 		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
 		require.Equal(t, []string{"ck", "bAck"}, tags)
+	})
+}
+
+func TestACheckpointFromDuringTheReturnPrecedesTheAckOfTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &consumer{fixture: newFixtureWith(t, clockwork.NewRealClock())}
+		c.popTwo(4000)
+		c.popTwo(5000)
+		c.Role = actingMaster{}
+		c.ack(c.receipts[0], 0)
+		c.ack(c.receipts[2], 2)
+		var tags []string
+		c.Cluster = sender{send: func(m *message.Message) error {
+			if tags = append(tags, m.Tags()); len(tags) == 1 {
+				c.change(&c.receipts[3], 25_000)
+			}
+			return nil
+		}}
+		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
+		require.Equal(t, []string{"bAck", "ck", "bAck"}, tags)
 	})
 }

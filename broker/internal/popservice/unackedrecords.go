@@ -15,6 +15,8 @@ import (
 
 var ackTagsCode, batchAckTagsCode = message.TagsCode("ack"), message.TagsCode("bAck")
 
+func isCheckpoint(tagsCode int64) bool { return tagsCode == checkpointTagsCode }
+
 func isAck(tagsCode int64) bool { return tagsCode == ackTagsCode || tagsCode == batchAckTagsCode }
 
 // popRecords are the same records however often they are read.
@@ -84,25 +86,25 @@ func (r popRecords) eachInTimer(ctx context.Context, apply func(*message.Message
 			return err
 		}
 	}
-	return r.eachIn(ctx, r.timerQueue, apply)
+	return r.eachIn(ctx, r.timerQueue, func(tagsCode int64) bool { return isCheckpoint(tagsCode) || isAck(tagsCode) }, apply)
 }
 
-func (r popRecords) eachInReviveQueues(ctx context.Context, apply func(*message.Message)) error {
+func (r popRecords) eachInReviveQueues(ctx context.Context, wanted func(tagsCode int64) bool, apply func(*message.Message)) error {
 	for _, q := range r.reviveQueues {
-		if err := r.eachIn(ctx, q, apply); err != nil {
+		if err := r.eachIn(ctx, q, wanted, apply); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r popRecords) eachIn(ctx context.Context, q queueRange, apply func(*message.Message)) error {
+func (r popRecords) eachIn(ctx context.Context, q queueRange, wanted func(tagsCode int64) bool, apply func(*message.Message)) error {
 	for offset := q.from; offset < q.end && ctx.Err() == nil; offset++ {
 		phyOffset, _, tags, ok := r.store.TagsCodeAt(q.topic, q.queueID, offset)
 		if !ok {
 			return fmt.Errorf("offset %d of queue %d of %s cannot be read", offset, q.queueID, q.topic)
 		}
-		if tags == checkpointTagsCode || isAck(tags) {
+		if wanted(tags) {
 			if err := r.read(phyOffset, apply); err != nil {
 				return err
 			}

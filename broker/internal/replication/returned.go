@@ -17,7 +17,7 @@ import (
 )
 
 // unreturned has the queue offsets of messages whose records the master lacks, by topic@group and queue ID. It is also the body of
-// a slave's response to the announcement of a master that has rejected the records.
+// a slave's response to the announcement of a starting master.
 type unreturned struct {
 	Table map[string]map[int32][]int64 `json:"unreturned"`
 }

@@ -205,7 +205,9 @@ func (m *Manager) ExchangeHAInfo(ctx context.Context, c *remoting.Call, h *proto
 		return nil, protocol.Errorf(protocol.SystemBusy, "this slave is still sending its POP records to the master: retry")
 	} else if err != nil {
 		m.Log.Warn().Err(err).Msg("this slave failed to send buffered pop checkpoints and acks to the returning master; it will retry when replication has resumed")
-		return &protocol.HAInfo{}, c.SetJSONBody(m.features.unreturned())
+	}
+	if pending := m.features.unreturned(); len(pending.Table) > 0 { // rejected, or buffered during the return
+		return &protocol.HAInfo{}, c.SetJSONBody(pending)
 	}
 	return &protocol.HAInfo{}, nil
 }
