@@ -26,7 +26,6 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest"
 )
 
 // checkLayout checks the page in light and dark mode, at phone and desktop widths.

@@ -47,13 +47,12 @@ func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
 	return err
 }
 
-// Unreturned lists the oldest unacknowledged message of each buffered checkpoint, and possibly later ones.
-func (s *Service) Unreturned() (offsets []meta.Offset) {
+// Unreturned calls add with ranges of queue offsets that cover the unacknowledged messages of the buffered checkpoints.
+func (s *Service) Unreturned(add func(first meta.Offset, last int64)) {
 	checkpoints, _, _ := s.buffer.Records()
 	for key, b := range setOf(checkpoints) {
-		offsets = append(offsets, meta.Offset{Topic: key.Topic, Group: key.Group, QueueID: key.QueueID, Offset: b.oldest(key)})
+		add(meta.Offset{Topic: key.Topic, Group: key.Group, QueueID: key.QueueID, Offset: b.oldest(key)}, b.newest(key))
 	}
-	return offsets
 }
 
 // forgetReplicated drops the returned checkpoints once the commit log has them.

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/delay"
+	"rocketd/broker/meta"
 	"rocketd/broker/pop"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
@@ -257,5 +258,17 @@ func TestACheckpointFromDuringTheReturnPrecedesTheAckOfTheOldOne(t *testing.T) {
 		}}
 		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
 		require.Equal(t, []string{"bAck", "ck", "bAck"}, tags)
+	})
+}
+
+func TestUnreturnedCoversAllMessagesOfAPop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &consumer{fixture: newFixtureWith(t, clockwork.NewRealClock())}
+		c.popTwo(4000)
+		c.Role = actingMaster{}
+		c.popTwo(4000)
+		var bounds []int64
+		c.Unreturned(func(first meta.Offset, last int64) { bounds = append(bounds, first.Offset, last) })
+		require.Equal(t, []int64{2, 3}, bounds)
 	})
 }

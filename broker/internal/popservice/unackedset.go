@@ -36,6 +36,10 @@ func (b unackedBlock) oldest(key blockKey) int64 {
 	return key.first + int64(bits.TrailingZeros64(b.mask))
 }
 
+func (b unackedBlock) newest(key blockKey) int64 {
+	return key.first + int64(bits.Len64(b.mask)) - 1
+}
+
 func blockOf(q pop.Queue, popTimeMs, popStart, offset int64) (key blockKey, bit uint64) {
 	return blockKey{q, popTimeMs, popStart, offset &^ (blockOffsets - 1)}, 1 << (offset & (blockOffsets - 1))
 }

@@ -42,8 +42,8 @@ type Feature struct {
 	Lead func()
 	// Return sends a returning master what this slave could not store while it was acting master.
 	Return func(ctx context.Context, master string) error
-	// Unreturned lists messages that the master's consumer offsets must not pass until Return has succeeded.
-	Unreturned func() []meta.Offset
+	// Unreturned lists ranges of messages that the master's consumer offsets must not pass until Return has succeeded.
+	Unreturned func(add func(first meta.Offset, last int64))
 }
 
 // Service is a feature's background work, with one function for each role of the Broker (services.go).

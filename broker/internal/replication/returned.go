@@ -19,31 +19,36 @@ import (
 // unreturned has the queue offsets of messages whose records the master lacks, by topic@group and queue ID. It is also the body of
 // a slave's response to the announcement of a starting master.
 type unreturned struct {
-	Table map[string]map[int32][]int64 `json:"unreturned"`
+	Table map[string]map[int32][]offsetRange `json:"unreturned"`
+}
+
+type offsetRange struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
 }
 
 func (fs Features) unreturned() unreturned {
-	u := unreturned{Table: map[string]map[int32][]int64{}}
+	u := unreturned{Table: map[string]map[int32][]offsetRange{}}
 	for _, f := range fs {
 		if f.Unreturned == nil {
 			continue
 		}
-		for _, o := range f.Unreturned() {
+		f.Unreturned(func(o meta.Offset, last int64) {
 			key := o.Topic + "@" + o.Group
 			if u.Table[key] == nil {
-				u.Table[key] = map[int32][]int64{}
+				u.Table[key] = map[int32][]offsetRange{}
 			}
-			u.Table[key][o.QueueID] = append(u.Table[key][o.QueueID], o.Offset)
-		}
+			u.Table[key][o.QueueID] = append(u.Table[key][o.QueueID], offsetRange{o.Offset, last})
+		})
 	}
 	return u
 }
 
 // limit lowers a slave's consumer offset to the first unreturned message that the master's offset has not passed.
 func (u unreturned) limit(o meta.Offset, masterOffset int64) meta.Offset {
-	for _, offset := range u.Table[o.Topic+"@"+o.Group][o.QueueID] {
-		if offset >= masterOffset {
-			o.Offset = min(o.Offset, offset)
+	for _, r := range u.Table[o.Topic+"@"+o.Group][o.QueueID] {
+		if r.Last >= masterOffset {
+			o.Offset = min(o.Offset, max(r.First, masterOffset))
 		}
 	}
 	return o

@@ -215,8 +215,12 @@ func (m *Manager) ExchangeHAInfo(ctx context.Context, c *remoting.Call, h *proto
 // returnToMaster sends the master what this slave has buffered. A SYNC_MASTER rejects that until the slave has connected.
 func (s *slave) returnToMaster(ctx context.Context, master string) error {
 	err := s.features.returnTo(ctx, master)
-	for attempt := 1; err != nil && attempt < returnAttempts && ctx.Err() == nil; attempt++ {
-		run.Sleep(ctx, s.Clock, takeoverRetryInterval)
+	for attempt := 1; attempt < returnAttempts && ctx.Err() == nil; attempt++ {
+		if err != nil {
+			run.Sleep(ctx, s.Clock, takeoverRetryInterval)
+		} else if len(s.features.unreturned().Table) == 0 { // a request that was still running may have buffered more
+			break
+		}
 		err = s.features.returnTo(ctx, master)
 	}
 	return err
