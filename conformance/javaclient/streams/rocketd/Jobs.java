@@ -5,6 +5,7 @@ package rocketd;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.Properties;
+import org.apache.rocketmq.remoting.exception.RemotingConnectException;
 import org.apache.rocketmq.streams.core.RocketMQStream;
 import org.apache.rocketmq.streams.core.metadata.StreamConfig;
 import org.apache.rocketmq.streams.core.rstream.RStream;
@@ -53,7 +54,16 @@ public class Jobs {
         admin.setInstanceName("warmUp");
         admin.setNamesrvAddr(nameServer);
         admin.start();
-        admin.examineBrokerClusterInfo();
+        for (int attempt = 1; ; attempt++) {
+            try {
+                admin.examineBrokerClusterInfo();
+                break;
+            } catch (RemotingConnectException e) { // the first connection can time out, too
+                if (attempt == 10) {
+                    throw e;
+                }
+            }
+        }
         admin.examineTopicRouteInfo("Lines");
         admin.shutdown();
     }
