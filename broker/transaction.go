@@ -132,7 +132,7 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 	}
 	result, err := b.transactions.End(half, commit, h.FromTransactionCheck)
 	b.recordOutcome(c, half, h, result)
-	waits := commit && (result.MustBeDurable || b.replication.ConfirmsWrites())
+	waits := commit && (!c.Request().IsOneway() || result.MustBeDurable || b.replication.ConfirmsWrites())
 	if missing := b.replication.Durability(); err == nil && waits && missing != 0 {
 		b.replication.ParkUntilDurable(c, missing, b.store.Marks().Appended, nil)
 		return nil, remoting.Parked

@@ -141,7 +141,7 @@ func (f *txnFixture) round(span time.Duration) {
 }
 
 func (f *txnFixture) delivered() []string {
-	end := f.b.store.Marks().Appended // with SYNC_FLUSH, a commit's response can precede its fsync
+	end := f.b.store.Marks().Appended // with SYNC_FLUSH, they are visible only after their fsync
 	testkit.Eventually(f.t, func() bool { return f.b.store.ConfirmOffset() >= end }, "the stored messages are visible")
 	return f.w.pullAll(f.t, "T")
 }
