@@ -130,7 +130,8 @@ func (s *Service) applyCheckpoint(m *message.Message, timeMs int64) (late bool) 
 	}
 	s.unacked.set.add(&c, popStart, timeMs)
 	_, rolled := m.Property(message.PropTimerRollTimes)
-	return rolled || m.Flag < 0 // only imported and returned checkpoints have a negative flag
+	// Imported and returned checkpoints have a negative flag, except those from a slave of release 0.2.0.
+	return rolled || m.Flag < 0 || m.BornHost != m.StoreHost
 }
 
 // applyAck ignores other records.

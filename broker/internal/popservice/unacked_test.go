@@ -6,6 +6,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -206,6 +207,13 @@ func TestOldestUnackedHasAnAckFromTheGracePeriod(t *testing.T) {
 }
 
 func TestOldestUnackedHasAnAckThatPrecedesItsReturnedCheckpoint(t *testing.T) {
+	t.Run("with the flag", func(t *testing.T) { testAckBeforeCheckpoint(t, func(*message.Message) {}) })
+	t.Run("from 0.2.0", func(t *testing.T) {
+		testAckBeforeCheckpoint(t, func(m *message.Message) { m.Flag, m.BornHost = 0, netip.MustParseAddrPort("127.0.0.2:40000") })
+	})
+}
+
+func testAckBeforeCheckpoint(t *testing.T, change func(*message.Message)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConsumer(t, 0)
 		synctest.Wait()
@@ -216,7 +224,11 @@ func TestOldestUnackedHasAnAckThatPrecedesItsReturnedCheckpoint(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, c.BufferRecord(m, 0))
 		c.Cluster = sender{send: func(m *message.Message) error {
-			_, err := c.writeRecord(m, 0)
+			c.address(m, 0)
+			change(m)
+			dueMs, _ := m.Property(message.PropTimerDeliverMs)
+			require.NoError(t, c.Schedule(m, dueMs))
+			_, err := c.store.Put(m)
 			return err
 		}}
 		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
