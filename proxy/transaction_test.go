@@ -3,13 +3,16 @@
 package proxy_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/protocol"
 	"rocketd/proxy"
+	"rocketd/remoting"
 	"rocketd/rmqtest"
 )
 
@@ -49,6 +52,36 @@ func TestATransactionOutlastsAMissingStreamAndAnEarlyRollback(t *testing.T) {
 					end(sent.Entries[0].TransactionId, v2.TransactionResolution_COMMIT)
 					require.Len(t, srv.Messages("orders"), 1)
 				}
+			})
+		})
+	}
+}
+
+// slowCommits responds to each commit with a timeout code.
+type slowCommits struct {
+	proxy.Brokers
+	code int32
+}
+
+func (b slowCommits) Handle(ctx context.Context, broker string, who remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
+	if cmd.Code == protocol.EndTransaction {
+		return &protocol.Command{Code: b.code}, nil
+	}
+	return b.Brokers.Handle(ctx, broker, who, cmd)
+}
+
+func TestACommitThatIsNotDurableSaysThatItIsStored(t *testing.T) {
+	for name, code := range map[string]int32{"disk": protocol.FlushDiskTimeout, "slave": protocol.FlushSlaveTimeout} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				srv := startServers(t)
+				r := dial(t, serveWith(t, srv, slowCommits{localBroker(srv), code}, proxy.DefaultConfig()), "producer")
+				resp, err := r.EndTransaction(r.ctx(), &v2.EndTransactionRequest{
+					Topic: resource("orders"), TransactionId: "id@broker-a@0@0", Resolution: v2.TransactionResolution_COMMIT,
+				})
+				require.NoError(t, err)
+				require.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, resp.Status.Code)
+				require.Contains(t, resp.Status.Message, "the commit is stored")
 			})
 		})
 	}
