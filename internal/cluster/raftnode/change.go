@@ -112,22 +112,11 @@ func (n *Node) commit(r *raft.Raft, propose func(raft.ServerID, raft.ServerAddre
 	if r.CurrentTerm() != n.changeTerm {
 		return errNotLeader
 	}
-	n.proposing <- struct{}{}
-	proposal := propose(idOf(id), addr, 0, Timeout)
-	r.Barrier(Timeout) // Raft accepts it only after it has applied the configuration
-	<-n.proposing
-	if err := n.Await(proposal); err != nil {
+	if err := n.Await(propose(idOf(id), addr, 0, Timeout)); err != nil {
 		n.Log.Warn().Err(err).Msg("failed to commit a change of the members, which may still take effect")
 		return errNotLeader
 	}
 	return nil
-}
-
-// awaitProposal delays a member's response to new entries. hashicorp/raft handles that response without the lock under which a
-// new configuration changes the member's address, which is a data race.
-func (n *Node) awaitProposal() {
-	n.proposing <- struct{}{}
-	<-n.proposing
 }
 
 // Add adds v as a non-voter. A voter with a Name gets its ID here. Adding a member again does nothing.

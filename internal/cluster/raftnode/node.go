@@ -79,7 +79,6 @@ type Node struct {
 	missedChange atomic.Bool                 // other voters have reported the first online change, which this one lacks
 
 	changing   chan struct{} // full during a change of the members. A wait for a mutex would stop the virtual time of tests
-	proposing  chan struct{} // full while Raft applies a new configuration to its replication state; see awaitProposal
 	changeTerm uint64        // the term in which the change in progress was decided
 
 	mu      sync.Mutex
@@ -89,7 +88,7 @@ type Node struct {
 
 // New returns a voter. It takes part in elections while Run runs.
 func New(cfg Config) *Node {
-	n := &Node{Config: cfg, opened: make(chan struct{}), changing: make(chan struct{}, 1), proposing: make(chan struct{}, 1)}
+	n := &Node{Config: cfg, opened: make(chan struct{}), changing: make(chan struct{}, 1)}
 	n.members = n.configured()
 	return n
 }

@@ -29,9 +29,6 @@ func (g *gate) AppendEntries(id raft.ServerID, at raft.ServerAddress, request *r
 	isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0
 	for pause := minAppendRetryPause; ; pause = min(2*pause, maxAppendRetryPause) {
 		err := g.NetworkTransport.AppendEntries(id, at, request, resp)
-		if err == nil && len(request.Entries) > 0 {
-			g.n.awaitProposal()
-		}
 		if err == nil || isHeartbeat {
 			return err
 		}
