@@ -211,6 +211,8 @@ func (n *Node) Remove(label string, allow func() error) error {
 		if err := n.commit(r, r.AddVoter, self.ID, next.encode()); err != nil {
 			return err
 		}
+		// Raft does not send the removal to a member that has an earlier request in flight, so that member gets time to respond.
+		<-n.Clock.After(surveyInterval)
 		remove := func(id raft.ServerID, _ raft.ServerAddress, index uint64, timeout time.Duration) raft.IndexFuture {
 			return r.RemoveServer(id, index, timeout)
 		}
