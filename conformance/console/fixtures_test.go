@@ -106,7 +106,8 @@ func (s *site) stored(topic string) (all []*ask.Message) {
 }
 
 // join connects a fake consumer that pulls nothing. It reports text as its subscription expression and its thread dump.
-func (s *site) join(group, id, topic, text string) {
+// It returns a function that sends another heartbeat.
+func (s *site) join(group, id, topic, text string) (heartbeat func()) {
 	subs := []protocol.SubscriptionData{{Topic: topic, SubString: text}, {Topic: message.RetryTopic(group), SubString: "*"}}
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 100, false)
 	for code, body := range map[int32]any{
@@ -117,9 +118,13 @@ func (s *site) join(group, id, topic, text string) {
 			return nil, c.SetJSONBody(body)
 		})
 	}
-	s.call(s.connect(mux, nil), protocol.HeartBeat, protocol.Heartbeat{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
+	client := s.connect(mux, nil)
+	body := protocol.Heartbeat{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromFirstOffset, SubscriptionDataSet: subs,
-	}}})
+	}}}
+	heartbeat = func() { s.call(client, protocol.HeartBeat, body) }
+	heartbeat()
+	return heartbeat
 }
 
 // backlog gives the group billing a lag of count in one queue, and waits until the console shows it.

@@ -199,16 +199,17 @@ func TestHostileTextStaysText(t *testing.T) {
 	const markup = `javascript:alert(1)//"'></pre></title></option><script>alert(2)</script><img/src=/x/onerror=alert(3)>{{.}}{1}&amp;`
 	// topic and group names allow no other special characters
 	const sent, shown, name = markup + "\u202e\x1b", markup + "<U+202E><U+001B>", "a%22|%3Cb%3E"
-	// The clients send only one heartbeat, and a slow browser needs minutes for all pages.
-	s := inProcess(t, rmqtest.Config("channelExpiredTimeout", "3600000"), rmqtest.Config("serverChannelMaxIdleTimeSeconds", "3600"))
+	s := inProcess(t)
 	long, q := strings.Repeat("W", 1<<20), url.QueryEscape(name)
 	s.topic(name, 1, name)
 	id := s.send(name, 0, sent+"\xff"+long, "KEYS", sent, "TAGS", sent, "UNIQ_KEY", sent, sent, sent+long[:20_000], "RETRY_TOPIC", sent)
 	s.deadLetter(name, id)
 	s.sendWith(message.TranPrepared, name, 0, sent, "TRAN_MSG", "true", "PGROUP", sent)
-	s.join(name, sent, name, sent)
-	s.join(name, long[:255], name, long[:10_000])
-	s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: sent, ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
+	producerHeartbeat := func() {
+		s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: sent, ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
+	}
+	producerHeartbeat()
+	heartbeats := []func(){producerHeartbeat, s.join(name, sent, name, sent), s.join(name, long[:255], name, long[:10_000])}
 	user := ask.Request(protocol.AuthCreateUser, protocol.UserHeader{Username: sent})
 	user.Body = []byte(`{"password":"password-1"}`)
 	s.must(s.asker.CallBroker(s.broker, user))
@@ -227,6 +228,9 @@ func TestHostileTextStaysText(t *testing.T) {
 		s.get("changes").link("ACL"): shown, "broker?addr=" + url.QueryEscape(sent): shown, "broker?addr=" + s.broker + "&q=" + url.QueryEscape(sent): "Nothing to show",
 		s.get("").link("Dismiss"): name, "message?id=" + jsonID: "<script>alert(2)</script>",
 	} {
+		for _, heartbeat := range heartbeats { // a slow browser needs minutes for all pages
+			heartbeat()
+		}
 		b.open(path)
 		b.sees(regexp.QuoteMeta(want))
 		const foreignScripts = `[...document.scripts].filter(s => s.parentNode != document.head || !/^(script|charts|uPlot\.iife\.min)\.js\?\w+$/.test(s.getAttribute("src")))`
