@@ -59,7 +59,10 @@ func TestABrokerIsReplacedOnline(t *testing.T) {
 
 		require.NoError(t, update("remove=3"))
 		testkit.Eventually(t, func() bool { return one.logs.contains(`"before":4,"now":3`) }, "a removed Broker leaves the SyncStateSet although it runs")
-		require.ErrorContains(t, three.CheckInSync(t.Context()), "not a member")
+		testkit.Eventually(t, func() bool {
+			err := three.CheckInSync(t.Context())
+			return err != nil && strings.Contains(err.Error(), "not a member")
+		}, "the removed Broker learns of its removal")
 		two.stop()
 		await("1 leader in-sync;2 voter;4 voter in-sync;")
 		require.ErrorContains(t, update("remove=4"), "fewer replicas would be in sync than inSyncReplicas=2")

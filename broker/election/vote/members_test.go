@@ -101,6 +101,45 @@ func TestAVoterThatIsDownIsReplaced(t *testing.T) {
 	})
 }
 
+func TestAVoterThatMissedItsRemovalLearnsOfIt(t *testing.T) {
+	withCluster(t, func(t *testing.T, h *cluster) {
+		h.startAll()
+		three := h.voters[2]
+		three.partition(true)
+		h.eventually(func() bool { return three.logged("the Raft quorum is lost") }, "the voter is isolated")
+		h.remove(three)
+		h.never(func() bool { return three.logged("is not a member") }, "the leader's last attempt to send the removal fails")
+
+		three.partition(false)
+		h.eventually(func() bool { return three.logged("is not a member") }, "the others report the removal")
+		require.ErrorContains(t, three.CheckVoter(), "is not a member")
+
+		h.add(three)
+		h.awaitVoters(1, 2, 3)
+	})
+}
+
+func TestALaggingVoterDoesNotMakeANewOneSeemRemoved(t *testing.T) {
+	withCluster(t, func(t *testing.T, h *cluster) {
+		h.startAll()
+		three, four, five := h.voters[2], h.addHost(1, 2, 3, 4), h.addHost(1, 2, 3, 4, 5)
+		four.start()
+		h.add(four)
+		h.awaitVoters(1, 2, 3, 4)
+		three.stop()
+		five.start()
+		h.add(five)
+		h.eventually(func() bool { return five.CheckVoter() == nil }, "the new member votes")
+		for _, v := range []*testVoter{h.voters[0], h.voters[1], four} {
+			v.stop()
+		}
+
+		three.start()
+		h.eventually(func() bool { return five.CheckVoter() != nil }, "the quorum is lost")
+		require.ErrorIs(t, five.CheckVoter(), election.ErrNoLeader)
+	})
+}
+
 func TestAChangeThatWouldLoseTheQuorumIsRejected(t *testing.T) {
 	withCluster(t, func(t *testing.T, h *cluster) {
 		h.startAll()

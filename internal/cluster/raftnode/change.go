@@ -211,8 +211,6 @@ func (n *Node) Remove(label string, allow func() error) error {
 		if err := n.commit(r, r.AddVoter, self.ID, next.encode()); err != nil {
 			return err
 		}
-		// Raft does not send the removal to a member that has an earlier request in flight, so that member gets time to respond.
-		<-n.Clock.After(surveyInterval)
 		remove := func(id raft.ServerID, _ raft.ServerAddress, index uint64, timeout time.Duration) raft.IndexFuture {
 			return r.RemoveServer(id, index, timeout)
 		}
@@ -268,13 +266,15 @@ func (n *Node) promoteNonVoters(ctx context.Context, r *raft.Raft) {
 	}
 }
 
+// promote keeps the member's address in the Raft configuration. Changing the address of a follower is a data race in
+// hashicorp/raft, whose replication reads it without a lock.
 func (n *Node) promote(v Voter) error {
 	return n.change(func(r *raft.Raft, m *membership) error {
-		if member, _ := m.member(v.sameEntry); !member.NonVoter {
+		i := slices.IndexFunc(m.servers, func(s raft.Server) bool { return s.ID == idOf(v.ID) })
+		if member, _ := m.member(v.sameEntry); i < 0 || !member.NonVoter {
 			return nil
 		}
-		next := m.next(v)
-		err := n.commit(r, r.AddVoter, v.ID, next.encode())
+		err := n.commit(r, r.AddVoter, v.ID, m.servers[i].Address)
 		if err == nil {
 			n.Log.Warn().Stringer("member", v).Msg("a new member has caught up with the Raft log and is now a voter")
 		}

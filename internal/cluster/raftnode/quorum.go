@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// quorum.go: logs the loss and the return of the Raft quorum.
+// quorum.go: finds out why a voter has no Raft leader, and logs the loss and the return of the quorum.
 
 package raftnode
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,9 +31,9 @@ var errMissedChange = errors.New("the members were changed while this voter was 
 // is that this voter has missed the first online change, and its key no longer gives the group's handshake.
 func (n *Node) monitorQuorum(ctx context.Context, r *raft.Raft, restart context.CancelCauseFunc) {
 	const threshold = 2 // consecutive checks without a leader before warning; one may be a normal leader change
-	leaderless := 0
+	leaderless, logged := 0, ""
 	if n.leaderless { // the lost quorum was already logged before Raft started
-		leaderless, n.leaderless = threshold, false
+		leaderless, logged, n.leaderless = threshold, noMajority, false
 	}
 	for {
 		select {
@@ -46,7 +45,8 @@ func (n *Node) monitorQuorum(ctx context.Context, r *raft.Raft, restart context.
 			if leaderless >= threshold {
 				n.Log.Info().Msg("the Raft quorum is restored: the voters can elect a master again")
 			}
-			leaderless = 0
+			leaderless, logged = 0, ""
+			n.removed.Store(false)
 			continue
 		}
 		m, latest := n.current(), n.queryAll().newest
@@ -55,21 +55,40 @@ func (n *Node) monitorQuorum(ctx context.Context, r *raft.Raft, restart context.
 			restart(errMissedChange)
 			return
 		}
-		if leaderless++; leaderless != threshold {
-			continue
-		}
-		if _, isMember := cmp.Or(latest, m).member(n.own().sameEntry); !isMember {
+		isMember := n.checkMembership(m, latest)
+		leaderless++
+		switch {
+		case leaderless < threshold:
+		case !isMember && logged != notMember:
+			logged = notMember
 			n.Log.Warn().Msg(notMember)
-			continue
+		case isMember && logged != noMajority:
+			logged = noMajority
+			n.Log.Warn().Array("silent", n.unreachableVoters(m)).Msg(noMajority)
 		}
-		unreachable := zerolog.Arr()
-		for _, v := range m.voters() {
-			if v.ID != n.selfIn(m) {
-				if err := n.Probe(v.ID); err != nil {
-					unreachable.Str(n.describeUnreachable(v, err))
-				}
+	}
+}
+
+// checkMembership reports whether this voter is a member, and records a removal that the others report. The leader does not
+// send the removal to a member that is unreachable, or has a request in flight. reported may be nil.
+func (n *Node) checkMembership(own, reported *membership) bool {
+	_, isMember := own.member(n.own().sameEntry)
+	if reported != nil && reported.Version >= own.Version { // an older version may predate the addition of this voter
+		_, isMember = reported.member(n.own().sameEntry)
+		n.removed.Store(!isMember)
+	}
+	return isMember && !n.removed.Load()
+}
+
+// unreachableVoters probes the other voters, and describes those that fail.
+func (n *Node) unreachableVoters(m *membership) *zerolog.Array {
+	unreachable := zerolog.Arr()
+	for _, v := range m.voters() {
+		if v.ID != n.selfIn(m) {
+			if err := n.Probe(v.ID); err != nil {
+				unreachable.Str(n.describeUnreachable(v, err))
 			}
 		}
-		n.Log.Warn().Array("silent", unreachable).Msg(noMajority)
 	}
+	return unreachable
 }
