@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,7 +116,9 @@ func TestAVoterThatMissedItsRemovalLearnsOfIt(t *testing.T) {
 		require.ErrorContains(t, three.CheckVoter(), "is not a member")
 
 		h.add(three)
-		h.awaitVoters(1, 2, 3)
+		h.eventually(func() bool { return len(h.leader().CurrentVoters()) == 3 }, "it is promoted again")
+		three.partition(true)
+		h.never(func() bool { return strings.Contains(fmt.Sprint(three.CheckVoter()), "is not a member") }, "the report is outdated")
 	})
 }
 

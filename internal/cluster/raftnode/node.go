@@ -77,7 +77,7 @@ type Node struct {
 	stream       atomic.Pointer[streamLayer] // the Raft port; set with transport
 	storage      atomic.Pointer[storage]     // set before raft
 	missedChange atomic.Bool                 // other voters have reported the first online change, which this one lacks
-	removed      atomic.Bool                 // other voters have reported this one's removal, which its own Raft log may lack
+	reported     atomic.Pointer[groupStatus] // the most recent Raft log that others have reported since this voter lost its leader
 
 	changing   chan struct{} // full during a change of the members. A wait for a mutex would stop the virtual time of tests
 	changeTerm uint64        // the term in which the change in progress was decided
@@ -115,9 +115,9 @@ var ErrNoLeader = errors.New("this voter has no contact with a Raft leader")
 // CheckVoter returns nil if this voter counts for the quorum, so that another one may be restarted.
 func (n *Node) CheckVoter() error {
 	r := n.raft.Load()
-	member, isMember := n.current().member(n.own().sameEntry)
+	member, isMember := n.ownMember()
 	switch {
-	case !isMember || n.removed.Load():
+	case !isMember:
 		return errors.New("this server is not a member of the Raft group: add it with mqadmin voters")
 	case r == nil || !n.Votes():
 		return errors.New("this voter cannot vote: it has no Raft state yet, or its disk has failed")

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
@@ -46,16 +47,19 @@ func (n *Node) monitorQuorum(ctx context.Context, r *raft.Raft, restart context.
 				n.Log.Info().Msg("the Raft quorum is restored: the voters can elect a master again")
 			}
 			leaderless, logged = 0, ""
-			n.removed.Store(false)
+			n.reported.Store(nil)
 			continue
 		}
-		m, latest := n.current(), n.queryAll().newest
-		if latest != nil && latest.Group != m.Group {
+		m, others := n.current(), n.queryAll()
+		if others.newest != nil && others.newest.Group != m.Group {
 			n.missedChange.Store(true)
 			restart(errMissedChange)
 			return
 		}
-		isMember := n.checkMembership(m, latest)
+		if earlier := n.reported.Load(); others.newest != nil && (earlier == nil || earlier.last.before(others.last)) {
+			n.reported.Store(&others)
+		}
+		_, isMember := n.ownMember()
 		leaderless++
 		switch {
 		case leaderless < threshold:
@@ -69,15 +73,16 @@ func (n *Node) monitorQuorum(ctx context.Context, r *raft.Raft, restart context.
 	}
 }
 
-// checkMembership reports whether this voter is a member, and records a removal that the others report. The leader does not
-// send the removal to a member that is unreachable, or has a request in flight. reported may be nil.
-func (n *Node) checkMembership(own, reported *membership) bool {
-	_, isMember := own.member(n.own().sameEntry)
-	if reported != nil && reported.Version >= own.Version { // an older version may predate the addition of this voter
-		_, isMember = reported.member(n.own().sameEntry)
-		n.removed.Store(!isMember)
+// ownMember returns this voter's entry in the most recent Raft log that it knows. That may be another voter's, because the
+// leader does not send a removal to a member that is unreachable, or has a request in flight.
+func (n *Node) ownMember() (Member, bool) {
+	m := n.current()
+	if others := n.reported.Load(); others != nil && !slices.Equal(others.newest.Members, m.Members) {
+		if own := n.ownStatus(); own.last().before(others.last) {
+			m = others.newest
+		}
 	}
-	return isMember && !n.removed.Load()
+	return m.member(n.own().sameEntry)
 }
 
 // unreachableVoters probes the other voters, and describes those that fail.
