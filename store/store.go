@@ -74,6 +74,8 @@ type Deps struct {
 	OnQueueRecreated func(topic string, queueID int32)
 	// ExpiryMs returns the age at which clients no longer see a topic's messages, or 0. It must not block, and may be nil.
 	ExpiryMs func(topic string) int64
+	// Restoring is set by a restore that creates the store. Nothing else may open it until the restore is complete.
+	Restoring bool
 	// Archive keeps messages beyond the commit log. The caller runs it. It may be nil.
 	Archive *archive.Archive
 }
@@ -198,7 +200,10 @@ func open(cfg Config, deps Deps, cacheLost bool) (*Store, error) {
 	if err := s.lockDir(); err != nil {
 		return nil, err
 	}
-	if err = checkSupported(s.deps.FS, &cfg); err == nil {
+	if !deps.Restoring {
+		err = checkSupported(s.deps.FS, &cfg)
+	}
+	if err == nil {
 		err = vfs.Guard(s.load)
 	}
 	if errors.Is(err, vfs.ErrFault) {

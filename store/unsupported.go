@@ -19,6 +19,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/queuemap"
 	"rocketd/internal/storage/handover"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/vfs"
 )
 
@@ -160,8 +161,11 @@ func checkConverted(fsys vfs.FS, root string, paths []unconvertedPath) error {
 	return nil
 }
 
-// checkFeatures returns an error for the unsupported data that no conversion handles.
+// checkFeatures returns an error for what no conversion handles: an incomplete restore, and unsupported data.
 func checkFeatures(fsys vfs.FS, cfg *Config) error {
+	if err := restoremark.Check(fsys, cfg.StorePathRootDir); err != nil {
+		return err
+	}
 	for _, f := range unsupportedPaths {
 		dir := path.Join(cfg.StorePathRootDir, f.dir)
 		live, err := f.live(fsys, dir)

@@ -7,7 +7,9 @@ package retentiontest
 import (
 	"context"
 	"math"
+	"math/rand"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +20,7 @@ import (
 	"rocketd/internal/base/settings"
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/store"
 	"rocketd/vfs"
@@ -83,6 +86,49 @@ func TestRestoreHasTopicsMessagesAndOffsets(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestACrashLeavesARestoreEmptyRejectedOrComplete(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.pass(time.Minute)
+		n.stop()
+		disk, rng := vfs.NewMem(), rand.New(rand.NewSource(1))
+		var mu sync.Mutex
+		var crashed []*vfs.Mem
+		disk.SetFault(func(op vfs.Op) error {
+			if op.Changes() {
+				mu.Lock()
+				defer mu.Unlock()
+				crashed = append(crashed, disk.Clone(), disk.CrashClone(rng))
+			}
+			return nil
+		})
+		n.disk = disk
+		_, err := n.restore(false)
+		require.NoError(t, err)
+
+		rejected := 0
+		for _, n.disk = range append(crashed, disk.CrashClone(rng)) {
+			if files, _ := n.disk.List(n.cfg.StorePathRootDir); len(files) == 0 {
+				continue
+			}
+			s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk.Clone(), Clock: n.clock})
+			if err != nil {
+				require.ErrorIs(t, err, restoremark.ErrIncomplete)
+				rejected++
+				continue
+			}
+			require.NoError(t, s.Close())
+			n.restart()
+			require.EqualValues(t, 12, n.committed())
+			require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+			n.stop()
+		}
+		require.Positive(t, rejected)
+		require.NoError(t, restoremark.Check(n.disk, n.cfg.StorePathRootDir), "a finished restore survives a power loss")
+	})
 }
 
 // loseDiskAndRestore first gives the Broker the time to archive its metadata.

@@ -82,6 +82,11 @@ func (a brokerArchive) requestTakeover(out io.Writer, dropMissing bool) error {
 		return err
 	}
 	fmt.Fprintf(out, "The Broker will take over %s when it starts as master, or within two minutes if it is the master now.\n", a.location)
+	if a.TimeMs != 0 {
+		age := max(time.Since(time.UnixMilli(a.TimeMs)), 0).Round(time.Second)
+		fmt.Fprintf(out, "Warning: the owner %s last wrote to the archive %s ago. If that is another Broker and still in use, "+
+			"it will lose the archive; to cancel, remove archive.takeover from %s now.\n", a.Broker, age, a.cfg.StorePathRootDir)
+	}
 	return nil
 }
 

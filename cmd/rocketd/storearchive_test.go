@@ -188,6 +188,25 @@ func TestRestoreCommands(t *testing.T) {
 	require.Contains(t, in.succeeds("store", "check", root), noDamage)
 	require.Contains(t, in.fails("store", "restore", backup), "is not empty")
 	require.Contains(t, in.succeeds("archive", "takeover"), "will take over")
+	require.FileExists(t, in.path("store/archive.takeover"))
+}
+
+func TestAnInterruptedRestoreOfABackupIsRejected(t *testing.T) {
+	const incomplete = "the restore is incomplete"
+	in := newInstallation(t)
+	root, backup, unreadable := in.path("store"), in.path("backup"), in.path("backup/zz-copied-last")
+	in.archiveMessages()
+	require.NoError(t, os.Rename(root, backup))
+	require.NoError(t, os.Symlink("missing", unreadable))
+	require.Contains(t, in.fails("store", "restore", backup), incomplete)
+	require.NoError(t, os.Remove(unreadable))
+	for _, args := range [][]string{{"store", "check", root}, {"store", "repair", root}, {"store", "restore", backup}, {"migrate", "back"}, {"broker"}} {
+		require.Contains(t, in.fails(args...), incomplete, args)
+	}
+
+	require.NoError(t, os.RemoveAll(root))
+	in.succeeds("store", "restore", backup)
+	require.Contains(t, in.succeeds("store", "check", root), noDamage)
 }
 
 func TestArchiveExportAndRestorePrintProgressOnStderr(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"rocketd/broker/meta"
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -67,12 +68,8 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 	if damaged, err := store.Check(vfs.OS, saved, printFinding, meta.CheckTables); err != nil || damaged > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is damaged, so nothing was restored: run rocketd store repair on a copy of it", backup))
 	}
-	err = copyTree(backup, root, outdatedFiles, &progressLine{to: cmd.ErrOrStderr()})
-	if err == nil && cfg.ArchiveURL != "" {
-		err = archive.MarkAsCopy(vfs.OS, root)
-	}
-	if err != nil {
-		return fmt.Errorf("%w; remove the incomplete store in %s before you try again", err, root)
+	if err := copyStore(backup, root, cfg.ArchiveURL != "", &progressLine{to: cmd.ErrOrStderr()}); err != nil {
+		return err
 	}
 	fmt.Fprintf(out, "Restored %s from %s.\n", root, backup)
 	if cfg.EnableControllerMode && pathExists(cfg.StorePathBrokerIdentity) {
@@ -84,6 +81,25 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 		fmt.Fprintln(out, readOnlyNote)
 	}
 	return nil
+}
+
+// copyStore copies a backup to root, which no Broker opens until the copy is complete.
+func copyStore(backup, root string, sharesArchive bool, progress *progressLine) error {
+	info, err := os.Stat(backup)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(os.MkdirAll(root, info.Mode().Perm()|0o700), restoremark.Set(vfs.OS, root)); err != nil {
+		return err
+	}
+	err = copyTree(backup, root, outdatedFiles, progress)
+	if err == nil && sharesArchive {
+		err = archive.MarkAsCopy(vfs.OS, root)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %s: %w", err, root, restoremark.ErrIncomplete)
+	}
+	return restoremark.Clear(vfs.OS, root)
 }
 
 // copyTree durably copies a file or a directory, except for some of its entries. It follows symbolic links.

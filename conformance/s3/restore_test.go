@@ -60,6 +60,7 @@ func TestRestoreAfterLosingAllDisksAndDrillBesideTheCluster(t *testing.T) {
 	require.Equal(t, sent, g.exported())
 	out := g.fromManual(g.homeOf(0), "rocketd archive restore -c broker.conf --take-over")
 	require.Contains(t, string(out), "with 800 messages and the offsets of 1 groups")
+	require.Regexp(t, `Warning: the owner \S+ last wrote .* remove archive.takeover`, string(out))
 	t.Log(string(out))
 	for _, m := range g.members {
 		require.NoError(t, m.Start())

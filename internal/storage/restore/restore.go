@@ -7,6 +7,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/storage/archive"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -62,7 +64,7 @@ func FromArchive(ctx context.Context, c *archive.Contents, o Options) (r Report,
 		return r, err
 	}
 	var m metadata
-	if err := errors.Join(m.decode(c), vfs.MkdirAllSync(fsys, root)); err != nil {
+	if err := errors.Join(m.decode(c), restoremark.Set(fsys, root)); err != nil {
 		return r, err
 	}
 	var queues []archive.QueueSummary
@@ -81,9 +83,9 @@ func FromArchive(ctx context.Context, c *archive.Contents, o Options) (r Report,
 		err = c.Attach(fsys, root)
 	}
 	if err != nil {
-		return r, fmt.Errorf("%w; remove the incomplete store in %s before you try again", err, root)
+		return r, fmt.Errorf("%w; %s: %w", err, root, restoremark.ErrIncomplete)
 	}
-	return r, nil
+	return r, restoremark.Clear(fsys, root)
 }
 
 // CheckEmpty fails if a restore would mix its files with those of another store.
@@ -95,8 +97,10 @@ func CheckEmpty(fsys vfs.FS, cfg store.Config) error {
 			return err
 		}
 		for _, f := range files {
-			if f.Name != "lost+found" && !archive.MayPrecedeRestore(f.Name) && !slices.Contains(logPaths, path.Join(dir, f.Name)) {
-				return fmt.Errorf("%s is not empty, but has %s: stop the Broker and move its store away", dir, f.Name)
+			allowed := f.Name == "lost+found" || f.Name == restoremark.Name || archive.MayPrecedeRestore(f.Name)
+			if !allowed && !slices.Contains(logPaths, path.Join(dir, f.Name)) {
+				remedy := cmp.Or(restoremark.Check(fsys, cfg.StorePathRootDir), errors.New("stop the Broker and move its store away"))
+				return fmt.Errorf("%s is not empty, but has %s: %w", dir, f.Name, remedy)
 			}
 		}
 	}
@@ -179,7 +183,7 @@ func (m *metadata) write(fsys vfs.FS, dir string, saved map[string][]byte) error
 
 // createStore writes one record, because neither a start nor a slave can find the offset of an empty commit log.
 func createStore(o Options, logEnd int64, ends offsetTable) (err error) {
-	o.Config.BrokerRole = store.AsyncMaster
+	o.Config.BrokerRole, o.Deps.Restoring = store.AsyncMaster, true
 	s, err := store.Open(o.Config, o.Deps)
 	if err != nil {
 		return err

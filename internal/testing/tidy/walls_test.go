@@ -20,6 +20,7 @@ var ours = map[string][]string{
 	"table":            {"compat", "protocol", "vfs"},
 	"store": {
 		"compat", "protocol/message", "internal/storage/archive", "internal/storage/coldread", "internal/storage/dirlock", "internal/storage/handover", "vfs",
+		"internal/storage/restoremark",
 	},
 	"otlp":           {"web"},
 	"certs":          {},
@@ -91,7 +92,8 @@ var ours = map[string][]string{
 	"internal/storage/handover":     {"protocol/message", "vfs"},
 	"internal/storage/convert":      {"access", "broker/meta", "compat", "protocol", "store", "table", "vfs", "internal"},
 	"internal/storage/archive":      {"compat", "protocol/message", "vfs"},
-	"internal/storage/restore":      {"broker/meta", "compat", "protocol", "store", "table", "vfs", "internal/storage/archive"},
+	"internal/storage/restore":      {"broker/meta", "compat", "protocol", "store", "table", "vfs", "internal/storage/archive", "internal/storage/restoremark"},
+	"internal/storage/restoremark":  {"vfs"},
 	"internal/storage/archive/zstd": {"internal/storage/archive"},
 	"internal/storage/archive/s3":   {"internal/storage/archive"},
 	"internal/tools/jsonl":          {"admin/ask", "protocol/message"},

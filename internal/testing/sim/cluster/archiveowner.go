@@ -24,6 +24,7 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol/message"
@@ -205,6 +206,14 @@ func (f *fault) restoreDrill() {
 	}
 }
 
+// requireRestoreMark fails a step of a restore if a kill at that step would leave a store that starts.
+func (o *outsider) requireRestoreMark(op vfs.Op) error {
+	if (op.Kind == "write" || op.Kind == "rename") && restoremark.Check(o.files, storeDir) == nil {
+		return errors.New("the incomplete store has no marker")
+	}
+	return nil
+}
+
 // restoreArchive requires that only expired objects are missing, and that the Broker serves each message of an export.
 func (o *outsider) restoreArchive() {
 	ctx, noProgress := context.Background(), func(int, int) {}
@@ -217,6 +226,8 @@ func (o *outsider) restoreArchive() {
 	var err error
 	o.fault.unlocked(func() {
 		deps := store.Deps{FS: o.files, Clock: clock, Log: zerolog.Nop(), Host: store.Host{PID: 1, MemoryBytes: 8 << 30, BootID: outsiderBoot}}
+		o.files.SetFault(o.requireRestoreMark)
+		defer o.files.SetFault(nil)
 		report, err = restore.FromArchive(ctx, o.contents, restore.Options{Config: o.cfg.Config, Deps: deps, DropMissing: true, Progress: noProgress})
 	})
 	if err != nil {
