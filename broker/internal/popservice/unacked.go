@@ -96,13 +96,15 @@ func (s *Service) updateUnacked(ctx context.Context) error {
 	return records.eachInTimer(ctx, s.applyAck)
 }
 
-// applyRecords reports whether the timer has a late checkpoint, which it has rolled or an acting master has returned. That can
-// follow its acks, which must then be applied again.
+// applyRecords reports whether it has read a late checkpoint, whose acks it may have read before and must apply again. The timer
+// has rolled such a checkpoint, an acting master has returned it, or it has bypassed the timer.
 func (s *Service) applyRecords(ctx context.Context, records popRecords, rebuilding bool) (late bool, _ error) {
 	// The timer delivers a checkpoint a second before its acks. With a shorter invisible time, it bypasses the timer.
 	checkpointsErr := records.eachInReviveQueues(ctx, isCheckpoint, func(m *message.Message) {
-		if _, fromTimer := m.Property(message.PropTimerDequeueMs); rebuilding || !fromTimer {
+		if _, fromTimer := m.Property(message.PropTimerDequeueMs); rebuilding {
 			s.applyCheckpoint(m, records.timeMs)
+		} else if !fromTimer {
+			late = true
 		}
 	})
 	timerErr := records.eachInTimer(ctx, func(m *message.Message) {

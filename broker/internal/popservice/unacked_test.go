@@ -206,6 +206,18 @@ func TestOldestUnackedHasAnAckFromTheGracePeriod(t *testing.T) {
 	})
 }
 
+func TestOldestUnackedKeepsTheAckOfACheckpointThatBypassedTheTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newConsumer(t, 0)
+		time.Sleep(150 * time.Millisecond) // the ack then waits for the timer's next tick
+		c.popTwo(1000)
+		c.ack(c.receipts[0], 0)
+		for range 2 {
+			require.EqualValues(t, 1, c.archived(t.Context()))
+		}
+	})
+}
+
 func TestOldestUnackedHasAnAckThatPrecedesItsReturnedCheckpoint(t *testing.T) {
 	t.Run("with the flag", func(t *testing.T) { testAckBeforeCheckpoint(t, func(*message.Message) {}) })
 	t.Run("from 0.2.0", func(t *testing.T) {
