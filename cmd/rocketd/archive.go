@@ -19,6 +19,7 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
 	"rocketd/vfs"
 )
@@ -85,7 +86,7 @@ func (a brokerArchive) requestTakeover(out io.Writer, dropMissing bool) error {
 	if a.TimeMs != 0 {
 		age := max(time.Since(time.UnixMilli(a.TimeMs)), 0).Round(time.Second)
 		fmt.Fprintf(out, "Warning: the owner %s last wrote to the archive %s ago. If that is another Broker and still in use, "+
-			"it will lose the archive; to cancel, remove archive.takeover from %s now.\n", a.Broker, age, a.cfg.StorePathRootDir)
+			"it will lose the archive; to cancel, remove archive.takeover from %s before this Broker runs as master.\n", a.Broker, age, a.cfg.StorePathRootDir)
 	}
 	return nil
 }
@@ -196,7 +197,7 @@ func archiveTakeoverCommand(file *string) *cobra.Command {
 				return fmt.Errorf("%s has no store: check storePathRootDir, or run rocketd archive restore", root)
 			}
 			related, err := a.BelongsTo(vfs.OS, root)
-			if err = cmp.Or(err, requireOwnerIfRoot(root)); err != nil {
+			if err = cmp.Or(restoremark.Check(vfs.OS, root), err, requireOwnerIfRoot(root)); err != nil {
 				return err
 			}
 			if !related && !force {

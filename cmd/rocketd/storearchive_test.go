@@ -200,7 +200,9 @@ func TestAnInterruptedRestoreOfABackupIsRejected(t *testing.T) {
 	require.NoError(t, os.Symlink("missing", unreadable))
 	require.Contains(t, in.fails("store", "restore", backup), incomplete)
 	require.NoError(t, os.Remove(unreadable))
-	for _, args := range [][]string{{"store", "check", root}, {"store", "repair", root}, {"store", "restore", backup}, {"migrate", "back"}, {"broker"}} {
+	for _, args := range [][]string{
+		{"store", "check", root}, {"store", "repair", root}, {"store", "restore", backup}, {"archive", "takeover"}, {"migrate", "back"}, {"broker"},
+	} {
 		require.Contains(t, in.fails(args...), incomplete, args)
 	}
 

@@ -89,7 +89,13 @@ func copyStore(backup, root string, sharesArchive bool, progress *progressLine) 
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(os.MkdirAll(root, info.Mode().Perm()|0o700), restoremark.Set(vfs.OS, root)); err != nil {
+	if !pathExists(root) {
+		parent := filepath.Dir(filepath.Clean(root))
+		if err := cmp.Or(vfs.MkdirAllSync(vfs.OS, parent), os.Mkdir(root, info.Mode().Perm()|0o700), vfs.OS.SyncDir(parent)); err != nil {
+			return err
+		}
+	}
+	if err := restoremark.Set(vfs.OS, root); err != nil {
 		return err
 	}
 	err = copyTree(backup, root, outdatedFiles, progress)
@@ -110,7 +116,11 @@ func copyTree(from, to string, except []string, progress *progressLine) error {
 		return err
 	case info.Mode().IsRegular():
 		progress.printf("copying %s", from)
-		return copySparseFile(from, to, info)
+		partial := to + ".copying" // the directory archive outlasts an interrupted restore, so its objects must be whole
+		if err := copySparseFile(from, partial, info); err != nil {
+			return err
+		}
+		return os.Rename(partial, to)
 	}
 	entries, err := os.ReadDir(from)
 	err = cmp.Or(err, os.MkdirAll(to, info.Mode().Perm()|0o700))
@@ -141,5 +151,5 @@ func copySparseFile(from, to string, info fs.FileInfo) error {
 			_, err = target.WriteAt(block, at)
 		}
 	}
-	return errors.Join(err, target.Truncate(info.Size()), target.Sync(), target.Close(), os.Chtimes(to, info.ModTime(), info.ModTime()))
+	return errors.Join(err, target.Truncate(info.Size()), os.Chtimes(to, info.ModTime(), info.ModTime()), target.Sync(), target.Close())
 }

@@ -64,7 +64,10 @@ func FromArchive(ctx context.Context, c *archive.Contents, o Options) (r Report,
 		return r, err
 	}
 	var m metadata
-	if err := errors.Join(m.decode(c), restoremark.Set(fsys, root)); err != nil {
+	if err := m.decode(c); err != nil {
+		return r, err
+	}
+	if err := restoremark.Set(fsys, root); err != nil {
 		return r, err
 	}
 	var queues []archive.QueueSummary

@@ -16,8 +16,8 @@ import (
 const Name = "rocketd.restoring"
 
 // ErrIncomplete means that a store has the marker. Its directory archive may be the only copy of the archive.
-var ErrIncomplete = errors.New("the restore is incomplete: unless it is still running, move the commit log and " +
-	"all other files of the store away, but keep a directory named archive, and restore again")
+var ErrIncomplete = errors.New("the restore is incomplete: unless it is still running, stop the Broker, move the commit log " +
+	"and the rest of the store away, except " + Name + " and the directory archive, and restore again")
 
 // Set durably creates root and its marker.
 func Set(fsys vfs.FS, root string) error {
