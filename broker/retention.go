@@ -158,6 +158,18 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	}), nil
 }
 
+// restoreArchivedQueues must precede the repair of consumer offsets. After Java has run, a missing queue is no loss: Java
+// deletes a topic without a tombstone.
+func (b *Broker) restoreArchivedQueues() error {
+	if !b.archive.InUse() || !b.store.QueuesRebuilt() || b.store.UsedByJava() {
+		return nil
+	}
+	return restore.LostQueues(b.store, b.cfg.Load().StorePathRootDir, b.topics, func(q archive.QueueSummary) {
+		b.log.Warn().Str("topic", q.Topic).Int32("queue", q.ID).Int64("offset", q.End).
+			Msg("a consume queue was lost; it continues after its archived messages")
+	})
+}
+
 func numberAttribute(topic *protocol.TopicConfig, key string) int64 {
 	text := topic.Attributes[key]
 	if text == "" {

@@ -41,6 +41,9 @@ func (b *Broker) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, b.replication.Close(), b.store.Close()) }()
 	defer b.closeClient()
 	if err = b.loadTables(ctx); err == nil {
+		err = b.restoreArchivedQueues()
+	}
+	if err == nil {
 		err = b.replication.Recover(ctx)
 	}
 	if errors.Is(err, replication.ErrStopped) {

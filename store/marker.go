@@ -61,6 +61,7 @@ type markerState struct {
 type losses struct {
 	changed bool // commit log or queues may differ from what a clean shutdown left
 	endLost bool // the end of the commit log may be lost, as after a power loss
+	rebuilt bool // the consume queues were rebuilt from the commit log
 }
 
 // matchesCheckpoint reports whether the checkpoint file is unchanged since rocketd last saved it.
@@ -82,7 +83,10 @@ func (m *markerState) bytes() []byte {
 	b = append(b, markerMagic...)
 	b = append(b, 0, 0, 0, 0)
 	flags := uint32(0)
-	for i, set := range []bool{m.clean, m.queuesInvalid, m.crashed, !m.oldFormat, m.unreported.changed, m.unreported.endLost, m.replica, m.commitsRecorded} {
+	for i, set := range []bool{
+		m.clean, m.queuesInvalid, m.crashed, !m.oldFormat, m.unreported.changed, m.unreported.endLost, m.replica, m.commitsRecorded,
+		m.unreported.rebuilt,
+	} {
 		if set {
 			flags |= 1 << i
 		}
@@ -109,7 +113,7 @@ func (m *markerState) parse(b []byte) bool {
 	}
 	flags := be.Uint32(b[12:])
 	m.clean, m.queuesInvalid, m.crashed, m.oldFormat = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 == 0
-	m.unreported = losses{changed: flags&16 != 0, endLost: flags&32 != 0}
+	m.unreported = losses{changed: flags&16 != 0, endLost: flags&32 != 0, rebuilt: flags&256 != 0}
 	m.replica, m.commitsRecorded = flags&64 != 0, flags&128 != 0
 	copy(m.boot[:], b[16:])
 	m.flushed, m.end, m.listID = int64(be.Uint64(b[32:])), int64(be.Uint64(b[40:])), be.Uint64(b[48:])

@@ -454,7 +454,12 @@ func (r *recovery) finish(end int64, stop error) error {
 // a rebuilt queue restarts at offset 0 if all its messages have expired.
 func (r *recovery) losses(end int64) losses {
 	continued := r.shutdown == shutdownClean && r.markerValid && r.closedAt == end && !r.fullScan()
-	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost()}
+	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost(), rebuilt: r.queuesRebuilt()}
+}
+
+// queuesRebuilt reports whether a full scan since the store last ran may have left out queues whose records are all deleted.
+func (r *recovery) queuesRebuilt() bool {
+	return (r.fullScan() && r.s.log.minOffset() > 0) || (r.markerValid && r.oldMarker.unreported.rebuilt)
 }
 
 // onlyKilled reports whether the commit log, which is valid up to end and not truncated yet, has all that was written to it.

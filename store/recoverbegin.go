@@ -85,7 +85,7 @@ func (r *recovery) begin(abort string) error {
 	err := s.marker.update(func(m *markerState) {
 		r.begun = true
 		m.checkpoints, m.flushed = [2]javaCheckpoint{r.savedCheckpoint, r.savedCheckpoint}, s.log.flushedRecordEnd.Load()
-		m.unreported.endLost = r.endLost()
+		m.unreported.endLost, m.unreported.rebuilt = r.endLost(), r.queuesRebuilt()
 		m.replica = r.markerValid && r.oldMarker.replica && r.shutdown != shutdownClean
 		if r.list != nil {
 			m.listID, m.crashed = r.oldMarker.listID, r.shutdown == shutdownCrashed

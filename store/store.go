@@ -447,6 +447,10 @@ func (s *Store) Continued() bool { return !s.lost.changed }
 // Crashed reports whether the end of the commit log may have been lost in the last shutdown, as in a power loss.
 func (s *Store) Crashed() bool { return s.lost.endLost }
 
+// QueuesRebuilt reports whether recovery has rebuilt the consume queues, so that those without a record in the commit log may
+// be missing. The result persists across Opens until Run has been called.
+func (s *Store) QueuesRebuilt() bool { return s.lost.rebuilt }
+
 // Killed reports whether only the last process has died, and nothing indicates a loss of data. Crashed is true as well if
 // recovery could not use the queue list, as in a new store or with enableConsumeQueueExt.
 func (s *Store) Killed() bool { return s.killed }

@@ -94,23 +94,12 @@ func TestACrashLeavesARestoreEmptyRejectedOrComplete(t *testing.T) {
 		n.commit(12)
 		n.pass(time.Minute)
 		n.stop()
-		disk, rng := vfs.NewMem(), rand.New(rand.NewSource(1))
-		var mu sync.Mutex
-		var crashed []*vfs.Mem
-		disk.SetFault(func(op vfs.Op) error {
-			if op.Changes() {
-				mu.Lock()
-				defer mu.Unlock()
-				crashed = append(crashed, disk.Clone(), disk.CrashClone(rng))
-			}
-			return nil
-		})
-		n.disk = disk
-		_, err := n.restore(false)
-		require.NoError(t, err)
-
+		n.disk = vfs.NewMem()
 		rejected := 0
-		for _, n.disk = range append(crashed, disk.CrashClone(rng)) {
+		for _, n.disk = range crashesDuring(n.disk, func() {
+			_, err := n.restore(false)
+			require.NoError(t, err)
+		}) {
 			if files, _ := n.disk.List(n.cfg.StorePathRootDir); len(files) == 0 {
 				continue
 			}
@@ -353,4 +342,64 @@ func TestRepairRestoresAQueueWhoseMessagesAreAllArchived(t *testing.T) {
 		require.EqualValues(t, 12, n.committed())
 		n.requireOwner()
 	})
+}
+
+func TestAStartRestoresAQueueWhoseMessagesAreAllArchived(t *testing.T) {
+	t.Parallel()
+	for _, earlierStarts := range []string{"", "failed", "killed", "failed killed"} {
+		t.Run("after "+earlierStarts, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				n.commit(12)
+				n.stop()
+				require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+				for outcome := range strings.FieldsSeq(earlierStarts) {
+					s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock})
+					require.NoError(t, err)
+					if outcome == "killed" {
+						n.disk = n.disk.Clone()
+					}
+					require.NoError(t, s.Close())
+				}
+				n.restart()
+				require.EqualValues(t, 12, n.committed())
+				n.requireOwner()
+			})
+		})
+	}
+}
+
+func TestAStartAfterAnInterruptedRepairHasTheArchivedMessages(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.stop()
+		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+		for _, n.disk = range crashesDuring(n.disk, func() {
+			deps := store.Deps{FS: n.disk, Clock: n.clock}
+			require.NoError(t, store.Repair(n.cfg.Config, deps, false, func(store.Finding) {}, restore.RepairQueues, meta.RepairTables))
+		}) {
+			n.restart()
+			require.EqualValues(t, 12, n.committed())
+			require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+			n.stop()
+		}
+	})
+}
+
+// crashesDuring returns what a kill and a power loss leave before each of fn's changes, and then a power loss after the last.
+func crashesDuring(disk *vfs.Mem, fn func()) (crashed []*vfs.Mem) {
+	rng := rand.New(rand.NewSource(1))
+	var mu sync.Mutex
+	disk.SetFault(func(op vfs.Op) error {
+		if op.Changes() {
+			mu.Lock()
+			defer mu.Unlock()
+			crashed = append(crashed, disk.Clone(), disk.CrashClone(rng))
+		}
+		return nil
+	})
+	fn()
+	disk.SetFault(nil)
+	return append(crashed, disk.CrashClone(rng))
 }

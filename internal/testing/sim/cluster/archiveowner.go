@@ -230,6 +230,9 @@ func (o *outsider) restoreArchive() {
 		defer o.files.SetFault(nil)
 		report, err = restore.FromArchive(ctx, o.contents, restore.Options{Config: o.cfg.Config, Deps: deps, DropMissing: true, Progress: noProgress})
 	})
+	if err == nil && o.fault.plan.Seed%2 == 0 { // the start must then take the ends of the queues from the catalog
+		err = vfs.RemoveAll(o.files, path.Join(storeDir, "consumequeue"))
+	}
 	if err != nil {
 		o.fault.violate(archiveRestore, "%v", err)
 		return
