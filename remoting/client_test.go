@@ -254,6 +254,7 @@ func TestShutdownDrainsInFlightRequests(t *testing.T) {
 	idle.ExpectClosed()
 	_, err := f.network.Dial(context.Background(), "tcp", serverAddr)
 	testkit.Eventually(t, func() bool { _, err = f.network.Dial(context.Background(), "tcp", serverAddr); return err != nil }, "no new connections")
+	testkit.Eventually(t, func() bool { return f.server.reading.Load() == 0 }, "the server has stopped reading from all connections")
 	r.WriteFrame(request(codeEcho, 3, "too late", nil))
 	f.gate <- struct{}{}
 	require.Equal(t, int32(1), r.ReadFrame().Opaque)
