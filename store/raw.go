@@ -126,7 +126,12 @@ func (s *Store) appendChunk(phyOffset int64, b []byte) error {
 		if stale == nil {
 			return err
 		}
-		if err := s.dropRecreated(stale); err != nil { // the queue restarts at an offset above 0
+		if errors.Is(err, errEmptyQueueBehind) {
+			err = s.deleteQueues(stale.topic, func(q *queue) bool { return q == stale })
+		} else {
+			err = s.dropRecreated(stale) // the queue restarts at an offset above 0
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -243,6 +248,10 @@ func (s *Store) DropHalf() error {
 	return l.truncate(l.parsed, true)
 }
 
+// errEmptyQueueBehind accompanies a stale queue that the master has not recreated. A queue that was restored from the archive
+// ends too early if its later messages expired without being archived.
+var errEmptyQueueBehind = errors.New("an empty consume queue ends far below the master's")
+
 // pushRaw adds the consume queue entry of a replicated record. If the queue already has that offset, the master has
 // recreated the topic, and the queue is returned as stale instead.
 func (s *Store) pushRaw(v *message.View, tags string, arrivals *[]Arrival) (stale *queue, err error) {
@@ -263,6 +272,8 @@ func (s *Store) pushRaw(v *message.View, tags string, arrivals *[]Arrival) (stal
 		s.deps.Log.Warn().Str("queue", q.files.dir).Int64("from", q.next).Int64("to", v.QueueOffset).
 			Msg("the master's commit log has no messages for this range of queue offsets; consumers skip them")
 		s.fillGap(q, v.QueueOffset)
+	case v.QueueOffset > q.next && q.next == q.min.Load():
+		return q, errEmptyQueueBehind
 	case v.QueueOffset > q.next:
 		return nil, fmt.Errorf("%w: topic %s queue %d expects queue offset %d, but the replicated record has %d", ErrOffsetMismatch, v.Topic, v.QueueID, q.next, v.QueueOffset)
 	}

@@ -44,3 +44,22 @@ func TestASlaveThatCrashesBeforeOnQueueRecreatedKeepsTheOldQueue(t *testing.T) {
 		require.NoError(t, restarted.Close())
 	}
 }
+
+func TestASlaveContinuesAnEmptyQueueThatEndsFarBelowTheMasters(t *testing.T) {
+	withEnd := func(end int64) *Store {
+		deps := newDeps(vfs.NewMem())
+		deps.OnQueueRecreated = func(string, int32) { t.Error("the queue was not recreated") }
+		s, err := Open(smallConfig("/store"), deps)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, s.Close()) })
+		require.NoError(t, s.StartAt(0))
+		mustPut(t, s, newMessage("Other", 0, "first"))
+		require.NoError(t, s.ExtendQueues(map[string]map[int32]int64{"T": {0: end}}))
+		return s
+	}
+	master, slave := withEnd(2*maxGapEntries), withEnd(30)
+	mustPut(t, master, newMessage("T", 0, "new"))
+	from := slave.Marks().Appended
+	require.NoError(t, slave.AppendRaw(from, logBytes(t, master, from, master.Marks().Appended)))
+	require.Equal(t, []string{"new"}, readAll(t, slave, "T", 0))
+}

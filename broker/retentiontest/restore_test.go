@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
@@ -21,6 +22,7 @@ import (
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
 	"rocketd/internal/storage/restoremark"
+	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
 	"rocketd/vfs"
@@ -402,4 +404,27 @@ func crashesDuring(disk *vfs.Mem, fn func()) (crashed []*vfs.Mem) {
 	fn()
 	disk.SetFault(nil)
 	return append(crashed, disk.CrashClone(rng))
+}
+
+func TestAQueueThatWasLostWithTheCatalogIsReported(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const warning = "archived messages are not served"
+		n, logs := withArchived(t), new(testkit.LogBuffer)
+		n.deps.Log = zerolog.New(logs)
+		n.restart()
+		n.pass(time.Minute)
+		require.NotContains(t, logs.String(), warning)
+		n.stop()
+		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+		require.NoError(t, n.disk.Remove("/store/archive.catalog"))
+		n.restart()
+		n.pass(time.Minute)
+		require.Contains(t, logs.String(), warning)
+
+		n.stop()
+		deps := store.Deps{FS: n.disk, Clock: n.clock}
+		require.NoError(t, store.Repair(n.cfg.Config, deps, false, func(store.Finding) {}, restore.RepairQueues, meta.RepairTables))
+		n.restart()
+		n.requireOwner()
+	})
 }

@@ -68,6 +68,9 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 	if damaged, err := store.Check(vfs.OS, saved, printFinding, meta.CheckTables); err != nil || damaged > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is damaged, so nothing was restored: run rocketd store repair on a copy of it", backup))
 	}
+	if err := restore.CheckEmpty(vfs.OS, cfg.Config); err != nil { // a Broker may have started during the check
+		return err
+	}
 	if err := copyStore(backup, root, cfg.ArchiveURL != "", &progressLine{to: cmd.ErrOrStderr()}); err != nil {
 		return err
 	}

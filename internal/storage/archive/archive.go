@@ -180,6 +180,8 @@ type Archive struct {
 	published published
 	cursors   cursors
 	expiry    expiryState
+
+	queuesChecked bool // by reportLostQueues
 }
 
 // New does no I/O.
@@ -300,6 +302,7 @@ func (a *Archive) finishRound(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
+	a.reportLostQueues()
 	switch changed := a.health.record(a.deps.Clock.Now(), err); {
 	case changed && err != nil:
 		a.deps.Log.Error().Err(err).Str("archive", a.cfg.Location).
