@@ -158,13 +158,13 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	}), nil
 }
 
-// restoreArchivedQueues must precede the repair of consumer offsets. After Java has run, a missing queue is no loss: Java
-// deletes a topic without a tombstone.
+// restoreArchivedQueues must precede the repair of consumer offsets.
 func (b *Broker) restoreArchivedQueues() error {
-	if !b.archive.InUse() || !b.store.QueuesRebuilt() || b.store.UsedByJava() {
+	rebuilt, javaEnd := b.store.QueuesRebuilt()
+	if !rebuilt || !b.archive.InUse() {
 		return nil
 	}
-	return restore.LostQueues(b.store, b.cfg.Load().StorePathRootDir, b.topics, func(q archive.QueueSummary) {
+	return restore.LostQueues(b.store, b.cfg.Load().StorePathRootDir, b.topics, javaEnd, func(q archive.QueueSummary) {
 		b.log.Warn().Str("topic", q.Topic).Int32("queue", q.ID).Int64("offset", q.End).
 			Msg("a consume queue was lost; it continues after its archived messages")
 	})

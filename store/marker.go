@@ -55,6 +55,7 @@ type markerState struct {
 	unreported      losses            // data loss that recovery found, but that no running Broker has handled yet
 	replica         bool              // replication has appended to the commit log, so it may end within a record
 	commitsRecorded bool              // at a clean shutdown, every transaction commit had its op record
+	javaEnd         int64             // the end of the commit log when the store last returned from Java
 }
 
 // losses describes the data that a store may have lost before it was opened.
@@ -100,6 +101,7 @@ func (m *markerState) bytes() []byte {
 	b = append(append(b, m.checkpoints[0][:oldCheckpointBytes]...), m.checkpoints[1][:oldCheckpointBytes]...)
 	b = append(append(b, m.checkpoints[0][oldCheckpointBytes:]...), m.checkpoints[1][oldCheckpointBytes:]...)
 	b = be.AppendUint64(be.AppendUint64(b, m.id.Device), m.id.Inode)
+	b = be.AppendUint64(b, uint64(m.javaEnd))
 	b = b[:markerBytes]
 	be.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
 	return b
@@ -121,6 +123,7 @@ func (m *markerState) parse(b []byte) bool {
 	copy(m.checkpoints[0][copy(m.checkpoints[0][:oldCheckpointBytes], b[60:]):], b[140:])
 	copy(m.checkpoints[1][copy(m.checkpoints[1][:oldCheckpointBytes], b[100:]):], b[148:])
 	m.id = vfs.FileID{Device: be.Uint64(b[156:]), Inode: be.Uint64(b[164:])}
+	m.javaEnd = int64(be.Uint64(b[172:]))
 	return true
 }
 

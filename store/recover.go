@@ -428,7 +428,7 @@ func (r *recovery) finish(end int64, stop error) error {
 	if r.oldMarker.commitsRecorded && s.Continued() {
 		s.commits.before = end
 	}
-	s.usedByJava = r.markerIntact && !r.markerValid && !s.checkpoint.damaged
+	s.usedByJava, s.javaEnd = r.usedByJava(), min(s.javaEnd, end)
 	l.lastStoreMs = r.lastMs
 	s.dispatch.done.Store(done)
 	s.dispatch.doneMs = doneMs
@@ -436,7 +436,7 @@ func (r *recovery) finish(end int64, stop error) error {
 	if r.list != nil {
 		s.dispatch.listed.coveredTo, s.dispatch.listed.logMin = r.list.coveredTo, r.list.logMin
 	}
-	if err := s.marker.update(func(m *markerState) { m.crashed, m.flushed = false, l.flushedRecordEnd.Load() }); err != nil {
+	if err := s.marker.update(func(m *markerState) { m.crashed, m.flushed, m.javaEnd = false, l.flushedRecordEnd.Load(), s.javaEnd }); err != nil {
 		return err
 	}
 	if r.fromList && r.list.logMin == l.minOffset() {
@@ -455,6 +455,10 @@ func (r *recovery) finish(end int64, stop error) error {
 func (r *recovery) losses(end int64) losses {
 	continued := r.shutdown == shutdownClean && r.markerValid && r.closedAt == end && !r.fullScan()
 	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost(), rebuilt: r.queuesRebuilt()}
+}
+
+func (r *recovery) usedByJava() bool {
+	return r.markerIntact && !r.markerValid && !r.s.checkpoint.damaged
 }
 
 // queuesRebuilt reports whether a full scan since the store last ran may have left out queues whose records are all deleted.

@@ -82,8 +82,12 @@ func (r *recovery) begin(abort string) error {
 			return err
 		}
 	}
+	s.javaEnd = r.oldMarker.javaEnd
+	if segs := s.log.segments(); r.usedByJava() && len(segs) > 0 {
+		s.javaEnd = segs[len(segs)-1].base + s.log.fileSize // until the scan has found the end
+	}
 	err := s.marker.update(func(m *markerState) {
-		r.begun = true
+		r.begun, m.javaEnd = true, s.javaEnd
 		m.checkpoints, m.flushed = [2]javaCheckpoint{r.savedCheckpoint, r.savedCheckpoint}, s.log.flushedRecordEnd.Load()
 		m.unreported.endLost, m.unreported.rebuilt = r.endLost(), r.queuesRebuilt()
 		m.replica = r.markerValid && r.oldMarker.replica && r.shutdown != shutdownClean

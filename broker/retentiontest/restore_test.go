@@ -428,3 +428,26 @@ func TestAQueueThatWasLostWithTheCatalogIsReported(t *testing.T) {
 		n.requireOwner()
 	})
 }
+
+func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.stop()
+		require.NoError(t, n.disk.WriteFileAt("/store/checkpoint", []byte{1}, 2)) // as after a run of Java
+		for range 2 {
+			require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+			n.restart()
+			require.Empty(t, n.drain(0, ""))
+			n.stop()
+		}
+
+		n.restart()
+		n.bodies = nil
+		n.produce(5)
+		n.expireLog()
+		n.stop()
+		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+		n.restart()
+		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")), "the new messages are restored")
+	})
+}

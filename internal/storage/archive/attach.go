@@ -28,6 +28,7 @@ type QueueSummary struct {
 	First, End   int64
 	Messages     int64 // less than End-First if there are gaps
 	LastMs       int64
+	LastPhy      int64 // the commit log offset at which its newest span begins
 	ReserveHours int64 // with which its newest reserved object was written
 }
 
@@ -41,7 +42,7 @@ func (c *catalog) summarize(deleted map[string]int64, before int64) (all []Queue
 					q.First = s.first
 				}
 				q.Messages += max(s.end()-max(s.first, q.End), 0)
-				q.End, q.LastMs = max(q.End, s.end()), max(q.LastMs, s.lastMs)
+				q.End, q.LastMs, q.LastPhy = max(q.End, s.end()), max(q.LastMs, s.lastMs), s.phy()
 				if !s.object.name.unconsumed {
 					q.ReserveHours = s.object.name.hours
 				}

@@ -26,7 +26,7 @@ func RepairQueues(dir store.RepairDir) error {
 		if err := topics.Load(); err != nil {
 			return err
 		}
-		return LostQueues(s, dir.Root, topics, func(q archive.QueueSummary) {
+		return LostQueues(s, dir.Root, topics, 0, func(q archive.QueueSummary) {
 			file := path.Join(dir.Root, "consumequeue", q.Topic, fmt.Sprint(q.ID))
 			dir.Say(store.Finding{File: file, Offset: -1, Text: fmt.Sprintf("continues at offset %d, after its archived messages", q.End)})
 		})
@@ -35,8 +35,9 @@ func RepairQueues(dir store.RepairDir) error {
 }
 
 // LostQueues restores the lost consume queues whose messages are all in the archive. They would otherwise start again at 0,
-// which hides these messages. It reads the whole catalog, so the archive must not be running.
-func LostQueues(s *store.Store, root string, topics *meta.Topics, report func(archive.QueueSummary)) error {
+// which hides these messages. It leaves out queues whose records precede the commit log offset from. It reads the whole
+// catalog, so the archive must not be running.
+func LostQueues(s *store.Store, root string, topics *meta.Topics, from int64, report func(archive.QueueSummary)) error {
 	queues, err := archive.CatalogQueues(s.Files(), root, topics.Removed(), s.Marks().Min)
 	if err != nil {
 		return err
@@ -45,7 +46,7 @@ func LostQueues(s *store.Store, root string, topics *meta.Topics, report func(ar
 	for _, q := range queues {
 		_, exists := topics.Get(q.Topic)
 		first, end, _ := s.QueueRangeWithUnconfirmed(q.Topic, q.ID)
-		if exists && first == end && end < q.End { // after a crash during ExtendQueues, end can be above 0
+		if exists && q.LastPhy >= from && first == end && end < q.End { // after a crash during ExtendQueues, end can be above 0
 			ends.set(q.Topic, q.ID, q.End)
 			report(q)
 		}
