@@ -67,6 +67,8 @@ func (s *Service) recordRedelivery(c *remoting.Call, q pop.Queue, count, next in
 	case d.Cause == diagnostics.RedeliveredToOtherMember:
 	case byCommit:
 		d.Cause, d.Client = diagnostics.RedeliveredAfterCommit, ""
+	case d.Cause == diagnostics.RedeliveredAfterRebalance && puller.ConsumeType == protocol.ConsumePassively:
+		// A push consumer cannot seek. rocketmq-client-go retries a failed pull even if a rebalance has dropped its queue since.
 	case at.From < committed:
 		d.Cause, d.Client = diagnostics.RedeliveredBelowCommit, puller.ClientID
 	}

@@ -70,6 +70,10 @@ func TestDoctorNamesRedeliveriesAndTheirCause(t *testing.T) {
 			s.pullAs(s.join("two", protocol.Clustering, "orders", "*", 0), 2)
 		},
 		"the rebalance moved": func(s *shop, _ *remoting.Client) { s.pullAs(s.join("two", protocol.Clustering, "orders", "*"), 2) },
+		"the rebalance moved.*Client: one": func(s *shop, first *remoting.Client) {
+			s.callAs(first, protocol.UpdateConsumerOffset, "consumerGroup=billing topic=orders queueId=0 commitOffset=5", "")
+			s.pullAs(first, 2) // the retry of a pull from before its heartbeat
+		},
 		"no member had joined or left": func(s *shop, first *remoting.Client) {
 			time.Sleep(61 * time.Second)
 			s.pullAs(first, 2)
