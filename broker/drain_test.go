@@ -350,7 +350,14 @@ func TestDrainSurvivesAFailover(t *testing.T) {
 		for _, m := range g.members[1:] {
 			require.Error(t, g.send(m, "<two>"))
 		}
-		g.members[1].stop()
+		lost := g.members[1]
+		if g.controller != nil { // a master needs no quorum of replicas, so both it and its controller must stop
+			g.controller.stop()
+			if !lost.current.Load().replication.AcceptsWrites() {
+				lost = g.members[2]
+			}
+		}
+		lost.stop()
 		time.Sleep(10 * time.Second)
 		c.fails(drainQuickly+"--ignoreTopic T", "gave up")
 	})

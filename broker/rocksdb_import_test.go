@@ -274,7 +274,7 @@ func TestAFailoverRepeatsNoImportFromRocksDB(t *testing.T) {
 		g.requireSameLog(pending.PropImported)
 		first.stop()
 		second := g.master("<three>")
-		time.Sleep(2 * time.Minute)
+		time.Sleep(130 * time.Second) // past the delivery time, even if the failovers took no time
 		require.True(t, second.logs.contains(`"scheduledMessages":1`))
 		require.True(t, second.logs.contains("make it the master once"))
 		require.True(t, second.logs.contains("imported the unacknowledged pops"))

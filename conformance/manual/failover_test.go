@@ -161,6 +161,7 @@ func TestMigrationOfControllerMode(t *testing.T) {
 	repeatUntil(operator, status, bothInSync)
 	first, second := hosts[0], hosts[1]
 	sent := []string{sendTo(t, first.java, "java")}
+	repeatUntil(second.Shell, "grep -o orders "+filepath.Join(second.store, "config", "topics.json"), "orders") // a Java slave polls for the topics
 	awaitHealthy(operator, 3)
 
 	check, start := steps.Next("sh"), steps.Next("sh")
