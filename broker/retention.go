@@ -13,11 +13,13 @@ import (
 	"math"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/storage/archive"
@@ -159,15 +161,38 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 }
 
 // restoreArchivedQueues must precede the repair of consumer offsets.
-func (b *Broker) restoreArchivedQueues() error {
-	rebuilt, javaEnd := b.store.QueuesRebuilt()
-	if !rebuilt || !b.archive.InUse() {
+func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
+	state := b.store.QueueState()
+	if state == archive.QueuesVerified || !b.archive.InUse() {
 		return nil
 	}
-	return restore.LostQueues(b.store, b.cfg.Load().StorePathRootDir, b.topics, javaEnd, func(q archive.QueueSummary) {
+	queues := restore.Queues{
+		Store: b.store, Root: b.cfg.Load().StorePathRootDir, Topics: b.topics,
+		TopicsLost: slices.Contains(b.replication.Manifest.Lost(), replication.TopicsFile),
+	}
+	if state == archive.QueuesFromJava {
+		deleted, err := queues.Lost(ctx)
+		if err != nil {
+			return err
+		}
+		b.archive.SetDeletedQueues(deleted)
+		return b.archive.Save()
+	}
+	if state == archive.QueuesDamaged { // no other start may depend on the archive
+		queues.Objects = func() (archive.Objects, error) {
+			b.log.Warn().Msg("consume queues may be lost, and the archive's catalog is missing or damaged; reading the index of each object")
+			return b.archive.Objects(), nil
+		}
+	}
+	restored, err := queues.Restore(ctx)
+	if err != nil {
+		return err
+	}
+	for _, q := range restored {
 		b.log.Warn().Str("topic", q.Topic).Int32("queue", q.ID).Int64("offset", q.End).
 			Msg("a consume queue was lost; it continues after its archived messages")
-	})
+	}
+	return nil
 }
 
 func numberAttribute(topic *protocol.TopicConfig, key string) int64 {

@@ -274,7 +274,8 @@ func TestAFailoverRepeatsNoImportFromRocksDB(t *testing.T) {
 		g.requireSameLog(pending.PropImported)
 		first.stop()
 		second := g.master("<three>")
-		time.Sleep(130 * time.Second) // past the delivery time, even if the failovers took no time
+		state(second).put(message.TimerTopic, "later", j.due(125)) // it is delivered after any duplicate
+		require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(state(second).bodies("T")), "later") }, 3*time.Minute, time.Second)
 		require.True(t, second.logs.contains(`"scheduledMessages":1`))
 		require.True(t, second.logs.contains("make it the master once"))
 		require.True(t, second.logs.contains("imported the unacknowledged pops"))

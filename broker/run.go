@@ -41,12 +41,12 @@ func (b *Broker) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, b.replication.Close(), b.store.Close()) }()
 	defer b.closeClient()
 	if err = b.loadTables(ctx); err == nil {
-		err = b.restoreArchivedQueues()
+		err = b.restoreArchivedQueues(ctx)
 	}
 	if err == nil {
 		err = b.replication.Recover(ctx)
 	}
-	if errors.Is(err, replication.ErrStopped) {
+	if errors.Is(err, replication.ErrStopped) || (ctx.Err() != nil && errors.Is(err, ctx.Err())) {
 		b.log.Info().Err(err).Msg("the Broker was stopped during its startup")
 		return nil
 	} else if err != nil {

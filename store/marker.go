@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/storage/archive"
 	"rocketd/protocol/message"
 	"rocketd/vfs"
 )
@@ -55,15 +56,17 @@ type markerState struct {
 	unreported      losses            // data loss that recovery found, but that no running Broker has handled yet
 	replica         bool              // replication has appended to the commit log, so it may end within a record
 	commitsRecorded bool              // at a clean shutdown, every transaction commit had its op record
-	javaEnd         int64             // the end of the commit log when the store last returned from Java
 }
 
 // losses describes the data that a store may have lost before it was opened.
 type losses struct {
 	changed bool // commit log or queues may differ from what a clean shutdown left
 	endLost bool // the end of the commit log may be lost, as after a power loss
-	rebuilt bool // the consume queues were rebuilt from the commit log
+	queues  archive.QueueState
 }
+
+// queueStateShift is the position of the two bits of losses.queues in the flags.
+const queueStateShift = 8
 
 // matchesCheckpoint reports whether the checkpoint file is unchanged since rocketd last saved it.
 func (m *markerState) matchesCheckpoint(java javaCheckpoint) bool {
@@ -83,11 +86,8 @@ func (m *markerState) bytes() []byte {
 	be := binary.BigEndian
 	b = append(b, markerMagic...)
 	b = append(b, 0, 0, 0, 0)
-	flags := uint32(0)
-	for i, set := range []bool{
-		m.clean, m.queuesInvalid, m.crashed, !m.oldFormat, m.unreported.changed, m.unreported.endLost, m.replica, m.commitsRecorded,
-		m.unreported.rebuilt,
-	} {
+	flags := uint32(m.unreported.queues) << queueStateShift
+	for i, set := range []bool{m.clean, m.queuesInvalid, m.crashed, !m.oldFormat, m.unreported.changed, m.unreported.endLost, m.replica, m.commitsRecorded} {
 		if set {
 			flags |= 1 << i
 		}
@@ -101,7 +101,6 @@ func (m *markerState) bytes() []byte {
 	b = append(append(b, m.checkpoints[0][:oldCheckpointBytes]...), m.checkpoints[1][:oldCheckpointBytes]...)
 	b = append(append(b, m.checkpoints[0][oldCheckpointBytes:]...), m.checkpoints[1][oldCheckpointBytes:]...)
 	b = be.AppendUint64(be.AppendUint64(b, m.id.Device), m.id.Inode)
-	b = be.AppendUint64(b, uint64(m.javaEnd))
 	b = b[:markerBytes]
 	be.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
 	return b
@@ -115,7 +114,7 @@ func (m *markerState) parse(b []byte) bool {
 	}
 	flags := be.Uint32(b[12:])
 	m.clean, m.queuesInvalid, m.crashed, m.oldFormat = flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 == 0
-	m.unreported = losses{changed: flags&16 != 0, endLost: flags&32 != 0, rebuilt: flags&256 != 0}
+	m.unreported = losses{changed: flags&16 != 0, endLost: flags&32 != 0, queues: archive.QueueState((flags >> queueStateShift) & 3)}
 	m.replica, m.commitsRecorded = flags&64 != 0, flags&128 != 0
 	copy(m.boot[:], b[16:])
 	m.flushed, m.end, m.listID = int64(be.Uint64(b[32:])), int64(be.Uint64(b[40:])), be.Uint64(b[48:])
@@ -123,7 +122,6 @@ func (m *markerState) parse(b []byte) bool {
 	copy(m.checkpoints[0][copy(m.checkpoints[0][:oldCheckpointBytes], b[60:]):], b[140:])
 	copy(m.checkpoints[1][copy(m.checkpoints[1][:oldCheckpointBytes], b[100:]):], b[148:])
 	m.id = vfs.FileID{Device: be.Uint64(b[156:]), Inode: be.Uint64(b[164:])}
-	m.javaEnd = int64(be.Uint64(b[172:]))
 	return true
 }
 

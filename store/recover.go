@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/handover"
 	"rocketd/vfs"
 )
@@ -31,6 +32,7 @@ type recovery struct {
 	begun        bool     // the marker in memory describes this run
 	invalidated  bool     // checkpoint and marker were reset, so the next start also scans the whole commit log
 	toRemove     []string // invalid consume queue and index files
+	queueState   archive.QueueState
 
 	savedMarker     []byte         // original contents of the marker, restored if startup fails
 	savedCheckpoint javaCheckpoint // original contents of the checkpoint, restored if startup fails
@@ -81,6 +83,7 @@ func (s *Store) load() (err error) {
 	if err := r.openQueues(); err != nil {
 		return err
 	}
+	r.queueState = r.assessQueues()
 	if err := r.openIndex(); err != nil {
 		return err
 	}
@@ -428,7 +431,7 @@ func (r *recovery) finish(end int64, stop error) error {
 	if r.oldMarker.commitsRecorded && s.Continued() {
 		s.commits.before = end
 	}
-	s.usedByJava, s.javaEnd = r.usedByJava(), min(s.javaEnd, end)
+	s.usedByJava = r.usedByJava()
 	l.lastStoreMs = r.lastMs
 	s.dispatch.done.Store(done)
 	s.dispatch.doneMs = doneMs
@@ -436,7 +439,7 @@ func (r *recovery) finish(end int64, stop error) error {
 	if r.list != nil {
 		s.dispatch.listed.coveredTo, s.dispatch.listed.logMin = r.list.coveredTo, r.list.logMin
 	}
-	if err := s.marker.update(func(m *markerState) { m.crashed, m.flushed, m.javaEnd = false, l.flushedRecordEnd.Load(), s.javaEnd }); err != nil {
+	if err := s.marker.update(func(m *markerState) { m.crashed, m.flushed = false, l.flushedRecordEnd.Load() }); err != nil {
 		return err
 	}
 	if r.fromList && r.list.logMin == l.minOffset() {
@@ -454,16 +457,11 @@ func (r *recovery) finish(end int64, stop error) error {
 // a rebuilt queue restarts at offset 0 if all its messages have expired.
 func (r *recovery) losses(end int64) losses {
 	continued := r.shutdown == shutdownClean && r.markerValid && r.closedAt == end && !r.fullScan()
-	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost(), rebuilt: r.queuesRebuilt()}
+	return losses{changed: !continued || r.oldMarker.unreported.changed, endLost: r.endLost(), queues: r.queueState}
 }
 
 func (r *recovery) usedByJava() bool {
 	return r.markerIntact && !r.markerValid && !r.s.checkpoint.damaged
-}
-
-// queuesRebuilt reports whether a full scan since the store last ran may have left out queues whose records are all deleted.
-func (r *recovery) queuesRebuilt() bool {
-	return (r.fullScan() && r.s.log.minOffset() > 0) || (r.markerValid && r.oldMarker.unreported.rebuilt)
 }
 
 // onlyKilled reports whether the commit log, which is valid up to end and not truncated yet, has all that was written to it.

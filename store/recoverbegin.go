@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 
+	"rocketd/internal/storage/archive"
 	"rocketd/vfs"
 )
 
@@ -49,6 +50,24 @@ func (r *recovery) openQueues() (err error) {
 	return nil
 }
 
+// assessQueues must run between openQueues and openIndex, which can also require a full scan.
+func (r *recovery) assessQueues() archive.QueueState {
+	earlier := r.oldMarker.unreported.queues
+	switch {
+	case r.s.log.minOffset() == 0: // the commit log has every record
+		return archive.QueuesVerified
+	case r.list != nil && !r.fullScan():
+		return earlier
+	case !r.fromList && r.newest.size == 0: // no queue is left
+		return archive.QueuesDamaged
+	case r.usedByJava() || earlier == archive.QueuesFromJava:
+		return max(earlier, archive.QueuesFromJava)
+	case r.list != nil || r.ownFilesLost || len(r.toRemove) > 0:
+		return archive.QueuesDamaged
+	}
+	return max(earlier, archive.QueuesUnverified)
+}
+
 func (r *recovery) openIndex() error {
 	s := r.s
 	if !s.config().MessageIndexEnable {
@@ -82,14 +101,10 @@ func (r *recovery) begin(abort string) error {
 			return err
 		}
 	}
-	s.javaEnd = r.oldMarker.javaEnd
-	if segs := s.log.segments(); r.usedByJava() && len(segs) > 0 {
-		s.javaEnd = segs[len(segs)-1].base + s.log.fileSize // until the scan has found the end
-	}
 	err := s.marker.update(func(m *markerState) {
-		r.begun, m.javaEnd = true, s.javaEnd
+		r.begun = true
 		m.checkpoints, m.flushed = [2]javaCheckpoint{r.savedCheckpoint, r.savedCheckpoint}, s.log.flushedRecordEnd.Load()
-		m.unreported.endLost, m.unreported.rebuilt = r.endLost(), r.queuesRebuilt()
+		m.unreported.endLost, m.unreported.queues = r.endLost(), r.queueState
 		m.replica = r.markerValid && r.oldMarker.replica && r.shutdown != shutdownClean
 		if r.list != nil {
 			m.listID, m.crashed = r.oldMarker.listID, r.shutdown == shutdownCrashed

@@ -26,7 +26,7 @@ type RepairDir struct {
 	Root     string
 	Say      func(Finding)
 	SetAside func(name string) error // moves a file into the directory damaged-<ms> and reports the move
-	// AfterRecovery registers a step that runs on the open store, once the consume queues are rebuilt.
+	// AfterRecovery registers a step that runs on the open store, once the consume queues are rebuilt and the earlier steps have succeeded.
 	AfterRecovery func(step func(*Store) error)
 }
 
@@ -58,7 +58,9 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 		return err
 	}
 	for _, step := range r.afterRecovery {
-		err = errors.Join(err, step(s))
+		if err = step(s); err != nil {
+			break
+		}
 	}
 	return errors.Join(err, s.Close())
 }

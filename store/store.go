@@ -137,7 +137,6 @@ type Store struct {
 	lost         losses
 	ran          atomic.Bool // Run was called
 	usedByJava   bool
-	javaEnd      int64 // see markerState
 	commits      recordedCommits
 
 	// flushing is held while the commit log is fsynced or truncated. Lock order: dispatch, flushing, append lock.
@@ -448,10 +447,9 @@ func (s *Store) Continued() bool { return !s.lost.changed }
 // Crashed reports whether the end of the commit log may have been lost in the last shutdown, as in a power loss.
 func (s *Store) Crashed() bool { return s.lost.endLost }
 
-// QueuesRebuilt reports whether recovery has rebuilt the consume queues, so that those without a record in the commit log may
-// be missing. The result persists across Opens until Run has been called. A missing queue whose records precede the commit log
-// offset javaEnd may be no loss, because Java deletes topics without a tombstone.
-func (s *Store) QueuesRebuilt() (rebuilt bool, javaEnd int64) { return s.lost.rebuilt, s.javaEnd }
+// QueueState reports whether consume queues without a record in the commit log may be missing. The result persists across
+// Opens until Run has been called.
+func (s *Store) QueueState() archive.QueueState { return s.lost.queues }
 
 // Killed reports whether only the last process has died, and nothing indicates a loss of data. Crashed is true as well if
 // recovery could not use the queue list, as in a new store or with enableConsumeQueueExt.

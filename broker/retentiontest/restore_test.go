@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
@@ -22,7 +21,6 @@ import (
 	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/restore"
 	"rocketd/internal/storage/restoremark"
-	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
 	"rocketd/vfs"
@@ -332,63 +330,6 @@ func TestRestoreAndExportHaveOnlyATopicsCurrentIncarnation(t *testing.T) {
 	})
 }
 
-func TestRepairRestoresAQueueWhoseMessagesAreAllArchived(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		n := withArchived(t)
-		n.commit(12)
-		n.stop()
-		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-		deps := store.Deps{FS: n.disk, Clock: n.clock}
-		require.NoError(t, store.Repair(n.cfg.Config, deps, false, func(store.Finding) {}, restore.RepairQueues, meta.RepairTables))
-		n.restart()
-		require.EqualValues(t, 12, n.committed())
-		n.requireOwner()
-	})
-}
-
-func TestAStartRestoresAQueueWhoseMessagesAreAllArchived(t *testing.T) {
-	t.Parallel()
-	for _, earlierStarts := range []string{"", "failed", "killed", "failed killed"} {
-		t.Run("after "+earlierStarts, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				n := withArchived(t)
-				n.commit(12)
-				n.stop()
-				require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-				for outcome := range strings.FieldsSeq(earlierStarts) {
-					s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock})
-					require.NoError(t, err)
-					if outcome == "killed" {
-						n.disk = n.disk.Clone()
-					}
-					require.NoError(t, s.Close())
-				}
-				n.restart()
-				require.EqualValues(t, 12, n.committed())
-				n.requireOwner()
-			})
-		})
-	}
-}
-
-func TestAStartAfterAnInterruptedRepairHasTheArchivedMessages(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		n := withArchived(t)
-		n.commit(12)
-		n.stop()
-		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-		for _, n.disk = range crashesDuring(n.disk, func() {
-			deps := store.Deps{FS: n.disk, Clock: n.clock}
-			require.NoError(t, store.Repair(n.cfg.Config, deps, false, func(store.Finding) {}, restore.RepairQueues, meta.RepairTables))
-		}) {
-			n.restart()
-			require.EqualValues(t, 12, n.committed())
-			require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
-			n.stop()
-		}
-	})
-}
-
 // crashesDuring returns what a kill and a power loss leave before each of fn's changes, and then a power loss after the last.
 func crashesDuring(disk *vfs.Mem, fn func()) (crashed []*vfs.Mem) {
 	rng := rand.New(rand.NewSource(1))
@@ -404,50 +345,4 @@ func crashesDuring(disk *vfs.Mem, fn func()) (crashed []*vfs.Mem) {
 	fn()
 	disk.SetFault(nil)
 	return append(crashed, disk.CrashClone(rng))
-}
-
-func TestAQueueThatWasLostWithTheCatalogIsReported(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		const warning = "archived messages are not served"
-		n, logs := withArchived(t), new(testkit.LogBuffer)
-		n.deps.Log = zerolog.New(logs)
-		n.restart()
-		n.pass(time.Minute)
-		require.NotContains(t, logs.String(), warning)
-		n.stop()
-		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-		require.NoError(t, n.disk.Remove("/store/archive.catalog"))
-		n.restart()
-		n.pass(time.Minute)
-		require.Contains(t, logs.String(), warning)
-
-		n.stop()
-		deps := store.Deps{FS: n.disk, Clock: n.clock}
-		require.NoError(t, store.Repair(n.cfg.Config, deps, false, func(store.Finding) {}, restore.RepairQueues, meta.RepairTables))
-		n.restart()
-		n.requireOwner()
-	})
-}
-
-func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		n := withArchived(t)
-		n.stop()
-		require.NoError(t, n.disk.WriteFileAt("/store/checkpoint", []byte{1}, 2)) // as after a run of Java
-		for range 2 {
-			require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-			n.restart()
-			require.Empty(t, n.drain(0, ""))
-			n.stop()
-		}
-
-		n.restart()
-		n.bodies = nil
-		n.produce(5)
-		n.expireLog()
-		n.stop()
-		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
-		n.restart()
-		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")), "the new messages are restored")
-	})
 }

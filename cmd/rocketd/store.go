@@ -131,7 +131,7 @@ func storeDumpCommand(file *string) *cobra.Command {
 }
 
 func storeRepairCommand(file *string) *cobra.Command {
-	var cut bool
+	var cut, deletedQueues bool
 	cmd := &cobra.Command{
 		Use: "repair DIR", Short: "Rebuild consume queues and index from the commit log, and restore damaged metadata from backups", Args: requireArgs(1, 1, storeDirArg),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -139,14 +139,21 @@ func storeRepairCommand(file *string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			archived, err := findArchive(args[0], *file)
+			if err != nil {
+				return err
+			}
+			repairQueues := restore.RepairQueues(c.Context(), archived.open, deletedQueues)
 			deps := store.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Host: store.Host{PID: os.Getpid()}}
-			if err := store.Repair(cfg, deps, cut, printFinding, restore.RepairQueues, meta.RepairTables); err != nil {
+			if err := store.Repair(cfg, deps, cut, printFinding, repairQueues, meta.RepairTables); err != nil {
 				return err
 			}
 			return checkStore(c, cfg, *file, args[0], "still damaged", false)
 		},
 	}
 	cmd.Flags().BoolVar(&cut, "cut", false, "truncate the commit log at the first corrupt record; the original files are kept in DIR/damaged-<ms>")
+	cmd.Flags().BoolVar(&deletedQueues, "deleted-queues", false,
+		"also restore the archived queues that Apache RocketMQ deleted, if they are still empty; consumers may get their messages again")
 	return cmd
 }
 

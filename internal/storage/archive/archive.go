@@ -4,7 +4,7 @@
 // an S3 bucket (docs/format/archive.md). It replaces Java's TieredMessageStore, with another format.
 //
 // One goroutine lists, uploads and deletes objects. Requests use the catalog in memory and read blocks through a cache. No
-// send and no start waits for the objects.
+// send waits for the objects, and a start only after the loss of both consume queues and catalog.
 //
 // archive.go: the Archive, its dependencies, and the rounds of its goroutine.
 package archive
@@ -175,13 +175,12 @@ type Archive struct {
 	worked notify.Broadcast // an upload or a round has ended
 
 	// Only Run uses these.
-	started   time.Time
-	listing   listing
-	published published
-	cursors   cursors
-	expiry    expiryState
-
-	queuesChecked bool // by reportLostQueues
+	started    time.Time
+	listing    listing
+	published  published
+	cursors    cursors
+	expiry     expiryState
+	queueCheck queueCheck
 }
 
 // New does no I/O.
@@ -302,7 +301,7 @@ func (a *Archive) finishRound(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	a.reportLostQueues()
+	a.checkQueues()
 	switch changed := a.health.record(a.deps.Clock.Now(), err); {
 	case changed && err != nil:
 		a.deps.Log.Error().Err(err).Str("archive", a.cfg.Location).

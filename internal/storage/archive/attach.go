@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 
@@ -28,21 +27,20 @@ type QueueSummary struct {
 	First, End   int64
 	Messages     int64 // less than End-First if there are gaps
 	LastMs       int64
-	LastPhy      int64 // the commit log offset at which its newest span begins
 	ReserveHours int64 // with which its newest reserved object was written
 }
 
-// summarize returns the queues as of a commit log offset, sorted.
-func (c *catalog) summarize(deleted map[string]int64, before int64) (all []QueueSummary) {
+// summarize returns the queues, sorted.
+func (c *catalog) summarize(deleted map[string]int64) (all []QueueSummary) {
 	for key := range c.queues {
 		q := QueueSummary{Topic: key.topic, ID: key.id}
-		c.view(Queue{Topic: key.topic, ID: key.id, First: maxOffset, LogStart: before}, deleted[key.topic], func(spans spanList) {
+		c.view(Queue{Topic: key.topic, ID: key.id, First: maxOffset, LogStart: maxOffset}, deleted[key.topic], func(spans spanList) {
 			for s := range spans.all() {
 				if q.Messages == 0 {
 					q.First = s.first
 				}
 				q.Messages += max(s.end()-max(s.first, q.End), 0)
-				q.End, q.LastMs, q.LastPhy = max(q.End, s.end()), max(q.LastMs, s.lastMs), s.phy()
+				q.End, q.LastMs = max(q.End, s.end()), max(q.LastMs, s.lastMs)
 				if !s.object.name.unconsumed {
 					q.ReserveHours = s.object.name.hours
 				}
@@ -65,18 +63,6 @@ func offline(fsys vfs.FS, root, file string) *Archive {
 	return a
 }
 
-// CatalogQueues returns the queues in the catalog of a stopped Broker, as of the start of its commit log.
-func CatalogQueues(fsys vfs.FS, root string, tombstones map[string]int64, logStart int64) ([]QueueSummary, error) {
-	a := offline(fsys, root, catalogFile)
-	defer a.catalog.pages.close()
-	a.loadCatalog(context.Background())
-	_, _ = a.identity.load(fsys, root) // it only adds the pruned tombstones
-	deleted := map[string]int64{}
-	maps.Copy(deleted, a.identity.get().Deleted)
-	maps.Copy(deleted, tombstones)
-	return a.catalog.summarize(deleted, logStart), a.catalog.pages.err()
-}
-
 // BuildCatalog reads the index of every object into a catalog in root, which takes effect with Attach. It leaves out the objects
 // that are missing or damaged, and returns an error for each in unreadable.
 func (c *Contents) BuildCatalog(ctx context.Context, fsys vfs.FS, root string, progress Progress) (queues []QueueSummary, unreadable []error, err error) {
@@ -92,7 +78,7 @@ func (c *Contents) BuildCatalog(ctx context.Context, fsys vfs.FS, root string, p
 		}
 		return err
 	})
-	queues = a.catalog.summarize(c.Deleted, maxOffset)
+	queues = a.catalog.summarize(c.Deleted)
 	return queues, unreadable, errors.Join(err, a.file.append(entries), a.catalog.pages.err())
 }
 

@@ -44,6 +44,9 @@ type identity struct {
 
 	Complete bool             `json:"complete,omitempty"`      // this replica has its master's objects
 	Deleted  map[string]int64 `json:"deletedTopics,omitempty"` // tombstones.go
+
+	DeletedQueues map[string]int64 `json:"deletedQueues,omitempty"` // lostqueues.go
+	NoObjects     bool             `json:"noObjects,omitempty"`     // so a missing catalog is no loss
 }
 
 func (id *identity) allEpochs() []epoch {

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// repair.go: restores lost consume queues from the archive's catalog, at startup and in `rocketd store repair`.
+// repair.go: restores the lost consume queues whose messages are all in the archive, at startup and in `rocketd store repair`.
+// They would otherwise start again at 0, which hides these messages.
 
 package restore
 
 import (
+	"context"
 	"fmt"
 	"path"
 
@@ -16,40 +18,70 @@ import (
 	"rocketd/table"
 )
 
-// RepairQueues runs LostQueues. It must precede meta.RepairTables, which lowers consumer offsets to the ends of the queues.
-func RepairQueues(dir store.RepairDir) error {
-	dir.AfterRecovery(func(s *store.Store) error {
-		topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clockwork.NewRealClock()})
-		if !archive.HasCatalog(dir.FS, dir.Root) {
+// RepairQueues must precede meta.RepairTables, which lowers consumer offsets to the ends of the queues.
+func RepairQueues(ctx context.Context, objects func() (archive.Objects, error), withDeleted bool) func(store.RepairDir) error {
+	return func(dir store.RepairDir) error {
+		dir.AfterRecovery(func(s *store.Store) error {
+			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clockwork.NewRealClock()})
+			if err := topics.Load(); err != nil {
+				return err
+			}
+			all, _ := topics.All()
+			queues := Queues{Store: s, Root: dir.Root, Topics: topics, TopicsLost: len(all) == 0, Objects: objects, WithDeleted: withDeleted}
+			restored, err := queues.Restore(ctx)
+			if err != nil {
+				return err
+			}
+			for _, q := range restored {
+				file := path.Join(dir.Root, "consumequeue", q.Topic, fmt.Sprint(q.ID))
+				dir.Say(store.Finding{File: file, Offset: -1, Text: fmt.Sprintf("continues at offset %d, after its archived messages", q.End)})
+			}
 			return nil
-		}
-		if err := topics.Load(); err != nil {
-			return err
-		}
-		return LostQueues(s, dir.Root, topics, 0, func(q archive.QueueSummary) {
-			file := path.Join(dir.Root, "consumequeue", q.Topic, fmt.Sprint(q.ID))
-			dir.Say(store.Finding{File: file, Offset: -1, Text: fmt.Sprintf("continues at offset %d, after its archived messages", q.End)})
 		})
-	})
-	return nil
+		return nil
+	}
 }
 
-// LostQueues restores the lost consume queues whose messages are all in the archive. They would otherwise start again at 0,
-// which hides these messages. It leaves out queues whose records precede the commit log offset from. It reads the whole
-// catalog, so the archive must not be running.
-func LostQueues(s *store.Store, root string, topics *meta.Topics, from int64, report func(archive.QueueSummary)) error {
-	queues, err := archive.CatalogQueues(s.Files(), root, topics.Removed(), s.Marks().Min)
+// Queues are the consume queues of an open store whose archive is not running.
+type Queues struct {
+	Store       *store.Store
+	Root        string
+	Topics      *meta.Topics
+	TopicsLost  bool                            // so a topic that Topics lacks need not have been deleted
+	Objects     func() (archive.Objects, error) // as in archive.QueueSearch
+	WithDeleted bool                            // also restore the queues that were deleted without a tombstone
+}
+
+// Lost returns the queues whose archived messages are not served.
+func (r Queues) Lost(ctx context.Context) ([]archive.LostQueue, error) {
+	marks := r.Store.Marks()
+	if marks.Min == 0 {
+		return nil, nil
+	}
+	return archive.FindLostQueues(ctx, archive.QueueSearch{
+		FS: r.Store.Files(), Root: r.Root, Log: archive.Bounds{Start: marks.Min, End: marks.Appended},
+		Tombstones: r.Topics.Removed(), Objects: r.Objects,
+		First: func(topic string, id int32) int64 {
+			first, _, _ := r.Store.QueueRangeWithUnconfirmed(topic, id)
+			return first
+		},
+	})
+}
+
+// Restore makes the lost queues that are empty continue after their archived messages.
+func (r Queues) Restore(ctx context.Context) (restored []archive.LostQueue, err error) {
+	lost, err := r.Lost(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ends := offsetTable{}
-	for _, q := range queues {
-		_, exists := topics.Get(q.Topic)
-		first, end, _ := s.QueueRangeWithUnconfirmed(q.Topic, q.ID)
-		if exists && q.LastPhy >= from && first == end && end < q.End { // after a crash during ExtendQueues, end can be above 0
+	for _, q := range lost {
+		_, exists := r.Topics.Get(q.Topic)
+		first, end, _ := r.Store.QueueRangeWithUnconfirmed(q.Topic, q.ID)
+		if first == end && (exists || r.TopicsLost) && (!q.Deleted || r.WithDeleted) {
 			ends.set(q.Topic, q.ID, q.End)
-			report(q)
+			restored = append(restored, q)
 		}
 	}
-	return s.ExtendQueues(ends)
+	return restored, r.Store.ExtendQueues(ends)
 }

@@ -214,6 +214,35 @@ func (o *outsider) requireRestoreMark(op vfs.Op) error {
 	return nil
 }
 
+// checkQueueEndsWithoutCatalog starts a copy of a restored store that has lost its consume queues and its catalog. No queue may
+// reuse the offset of an archived message.
+func (o *outsider) checkQueueEndsWithoutCatalog(report restore.Report) error {
+	damaged := *o
+	damaged.files = o.files.Clone()
+	for _, name := range []string{"consumequeue", "archive.catalog"} {
+		if err := vfs.RemoveAll(damaged.files, path.Join(storeDir, name)); err != nil {
+			return err
+		}
+	}
+	o.fault.result.Paths["archive-lost-catalog"]++
+	damaged.run(func(s *store.Store) error {
+		for _, t := range report.Topics {
+			all := archive.Selection{Topic: t.Name, ToMs: math.MaxInt64}
+			_, err := o.contents.Export(context.Background(), all, func(int, int) {}, func(record []byte) error {
+				if _, end, _ := s.QueueRange(t.Name, message.RecordQueueID(record)); end <= message.RecordQueueOffset(record) {
+					return fmt.Errorf("a queue of %s ends at %d, before its archived messages", t.Name, end)
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return nil
+}
+
 // restoreArchive requires that only expired objects are missing, and that the Broker serves each message of an export.
 func (o *outsider) restoreArchive() {
 	ctx, noProgress := context.Background(), func(int, int) {}
@@ -230,6 +259,9 @@ func (o *outsider) restoreArchive() {
 		defer o.files.SetFault(nil)
 		report, err = restore.FromArchive(ctx, o.contents, restore.Options{Config: o.cfg.Config, Deps: deps, DropMissing: true, Progress: noProgress})
 	})
+	if err == nil && o.fault.plan.Seed%2 == 1 {
+		err = o.checkQueueEndsWithoutCatalog(report)
+	}
 	if err == nil && o.fault.plan.Seed%2 == 0 { // the start must then take the ends of the queues from the catalog
 		err = vfs.RemoveAll(o.files, path.Join(storeDir, "consumequeue"))
 	}

@@ -1,0 +1,278 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// lostqueues_test.go: consume queues that are lost or deleted while only the archive has their messages.
+
+package retentiontest
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/stretchr/testify/require"
+
+	"rocketd/broker"
+	"rocketd/broker/meta"
+	"rocketd/internal/storage/archive"
+	"rocketd/internal/storage/restore"
+	"rocketd/internal/testing/testkit"
+	"rocketd/protocol"
+	"rocketd/store"
+	"rocketd/vfs"
+)
+
+// lose stops the Broker, and removes files of its store. It damages those whose name begins with "~".
+func (n *node) lose(files string) {
+	n.stop()
+	for name := range strings.FieldsSeq(files) {
+		if damaged, ok := strings.CutPrefix(name, "~"); ok {
+			require.NoError(n.t, n.disk.WriteFileAt("/store/"+damaged, []byte("damage"), 10))
+		} else {
+			require.NoError(n.t, vfs.RemoveAll(n.disk, "/store/"+name))
+		}
+	}
+}
+
+func (n *node) repair(withDeleted bool) error {
+	queues := restore.RepairQueues(n.t.Context(), func() (archive.Objects, error) { return n.bucket, nil }, withDeleted)
+	return store.Repair(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock}, false, func(store.Finding) {}, queues, meta.RepairTables)
+}
+
+// runBriefly stops the Broker a minute after its start has begun.
+func (n *node) runBriefly() error {
+	deps := n.deps
+	deps.FS, deps.Clock = n.disk, n.clock
+	b, err := broker.New(n.cfg, deps)
+	require.NoError(n.t, err)
+	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+	defer cancel()
+	return b.Run(ctx)
+}
+
+// runJava changes the checkpoint, by which a start recognizes a run of Apache RocketMQ.
+func (n *node) runJava() {
+	n.stop()
+	require.NoError(n.t, n.disk.WriteFileAt("/store/checkpoint", []byte{2}, 2))
+}
+
+func TestALostQueueKeepsItsArchivedMessagesAndOffsets(t *testing.T) {
+	t.Parallel()
+	for _, files := range []string{
+		"consumequeue",
+		"consumequeue/T",
+		"consumequeue/T rocketd.queues",
+		"consumequeue/T rocketd.queues rocketd.mark",
+		"consumequeue/T archive.catalog",
+		"consumequeue/T ~archive.catalog",
+		"consumequeue config/topics.json config/topics.json.bak",
+		"consumequeue index checkpoint rocketd.queues rocketd.mark archive.catalog",
+	} {
+		for _, command := range []string{"start", "repair"} {
+			t.Run(command+" without "+files, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					n := withArchived(t)
+					n.commit(12)
+					n.lose(files)
+					if command == "repair" {
+						require.NoError(t, n.repair(false))
+					}
+					n.restart()
+					n.setTopic("T", tenHours)
+					require.EqualValues(t, 12, n.committed())
+					n.requireOwner()
+				})
+			})
+		}
+	}
+}
+
+func TestACommitLogAndItsTablesSufficeForATakeover(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.lose("consumequeue index checkpoint rocketd.queues rocketd.mark archive.catalog archive.identity archive.local")
+		n.restart()
+		n.produce(1)
+		n.takeOver(false)
+		require.EqualValues(t, 12, n.committed())
+		n.requireOwner()
+	})
+}
+
+func TestAStoreWithoutQueuesAndCatalogNeedsItsArchive(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.lose("consumequeue/T archive.catalog")
+		own, other := n.bucket, withArchived(t)
+		other.stop()
+		own.state.Store(down)
+		for _, n.bucket = range []*bucket{newNode(t).bucket, other.bucket, own} {
+			require.ErrorContains(t, n.runBriefly(), "the archive must be readable")
+			require.ErrorContains(t, n.repair(false), "the archive must be readable")
+		}
+		own.state.Store(hanging)
+		require.NoError(t, n.runBriefly(), "a shutdown ends the wait")
+		own.state.Store(0)
+		n.restart()
+		require.EqualValues(t, 12, n.committed())
+		n.requireOwner()
+	})
+}
+
+func TestOtherLossesDoNotMakeAStartDependOnTheArchive(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.bucket.state.Store(down)
+		for _, files := range []string{"consumequeue", "index archive.catalog"} {
+			n.lose(files)
+			require.NoError(t, n.runBriefly(), files)
+		}
+
+		withoutObjects := startNode(t, "", inBucket)
+		withoutObjects.produce(5)
+		withoutObjects.expireLog()
+		withoutObjects.lose("consumequeue")
+		withoutObjects.bucket.state.Store(down)
+		require.NoError(t, withoutObjects.runBriefly())
+	})
+}
+
+func TestARebuildDoesNotRestoreADeletedTopic(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.must(protocol.DeleteTopicInBroker, "topic=T", "")
+		n.pass(time.Minute)
+		n.lose("consumequeue config/topics.json config/topics.json.bak archive.catalog archive.identity")
+		n.restart()
+		require.Empty(t, n.broker.Store().Queues("T"))
+	})
+}
+
+func TestAQueueThatIsLostAfterARunOfJavaIsRestored(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.runJava()
+		n.restart()
+		n.lose("consumequeue/T")
+		n.restart()
+		require.EqualValues(t, 12, n.committed())
+		n.requireOwner()
+	})
+}
+
+func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
+	t.Parallel()
+	for name, firstRun := range map[string]func(n *node){
+		"the archive is down": func(n *node) {
+			n.bucket.state.Store(down)
+			require.NoError(n.t, n.runBriefly())
+			n.bucket.state.Store(0)
+		},
+		"a start is killed": func(n *node) {
+			s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock})
+			require.NoError(n.t, err)
+			n.disk = n.disk.Clone()
+			require.NoError(n.t, s.Close())
+			n.restart()
+		},
+		"a release records nothing": func(n *node) {
+			identity, err := vfs.ReadFile(n.disk, identityPath)
+			require.NoError(n.t, err)
+			n.bucket.state.Store(down)
+			require.NoError(n.t, n.runBriefly())
+			require.NoError(n.t, vfs.WriteFile(n.disk, identityPath, identity))
+			n.bucket.state.Store(0)
+			n.restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				n.runJava()
+				n.lose("consumequeue/T")
+				firstRun(n)
+				for _, files := range []string{"consumequeue", "rocketd.mark", "consumequeue archive.catalog"} {
+					n.lose(files)
+					n.restart()
+					require.Empty(t, n.drain(0, ""), files)
+				}
+				n.bodies = nil
+				n.produce(5)
+				n.expireLog()
+				n.lose("consumequeue")
+				n.restart()
+				require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")), "the new messages are restored")
+			})
+		})
+	}
+}
+
+func TestADeletedQueueIsReportedAndRestoredOnRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const warning = "archived messages are not served"
+		n, logs := withArchived(t), new(testkit.LogBuffer)
+		n.deps.Log = zerolog.New(logs)
+		n.restart()
+		require.NotContains(t, logs.String(), warning)
+		n.runJava()
+		n.lose("consumequeue/T")
+		n.restart()
+		n.pass(2 * time.Hour)
+		require.Equal(t, 1, strings.Count(logs.String(), warning))
+
+		n.stop()
+		require.NoError(t, n.repair(false))
+		n.restart()
+		require.Empty(t, n.drain(0, ""))
+		n.stop()
+		require.NoError(t, n.repair(true))
+		n.restart()
+		n.requireOwner()
+	})
+}
+
+func TestAStartRestoresAQueueWhoseMessagesAreAllArchived(t *testing.T) {
+	t.Parallel()
+	for _, earlierStarts := range []string{"", "failed", "killed", "failed killed"} {
+		t.Run("after "+earlierStarts, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				n.commit(12)
+				n.stop()
+				require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+				for outcome := range strings.FieldsSeq(earlierStarts) {
+					s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock})
+					require.NoError(t, err)
+					if outcome == "killed" {
+						n.disk = n.disk.Clone()
+					}
+					require.NoError(t, s.Close())
+				}
+				n.restart()
+				require.EqualValues(t, 12, n.committed())
+				n.requireOwner()
+			})
+		})
+	}
+}
+
+func TestAStartAfterAnInterruptedRepairHasTheArchivedMessages(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.stop()
+		require.NoError(t, vfs.RemoveAll(n.disk, "/store/consumequeue"))
+		for _, n.disk = range crashesDuring(n.disk, func() {
+			require.NoError(t, n.repair(false))
+		}) {
+			n.restart()
+			require.EqualValues(t, 12, n.committed())
+			require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+			n.stop()
+		}
+	})
+}
