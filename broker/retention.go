@@ -160,7 +160,7 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	}), nil
 }
 
-// restoreArchivedQueues must precede the repair of consumer offsets.
+// restoreArchivedQueues restores lost consume queues, or records those that Java has deleted. It must precede the repair of consumer offsets.
 func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 	state := b.store.QueueState()
 	if state == archive.QueuesVerified || !b.archive.InUse() {
@@ -171,7 +171,7 @@ func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 		TopicsLost: slices.Contains(b.replication.Manifest.Lost(), replication.TopicsFile),
 	}
 	if state == archive.QueuesFromJava {
-		deleted, err := queues.Lost(ctx)
+		deleted, err := queues.Lost(ctx, b.store.Marks().Appended)
 		if err != nil {
 			return err
 		}

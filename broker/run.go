@@ -142,8 +142,8 @@ func (b *Broker) open() error {
 		OnArrive: b.onArrival,
 		OnFlush:  b.replication.OnFlush, OnQueueRecreated: b.replication.OnQueueRecreated,
 
-		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, RepairsUnsaved: b.replication.RepairsUnsaved,
-		ExpiryMs: b.expiryMs, Archive: b.archive,
+		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, ExpiryMs: b.expiryMs, Archive: b.archive,
+		RepairsUnsaved: func() bool { return b.replication.RepairsUnsaved() || b.archive.DeletedQueuesUnsaved() },
 
 		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot, Reopens: b.lifecycle.restarts,
 	})

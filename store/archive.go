@@ -67,6 +67,17 @@ func (l archiveLog) Queue(topic string, id int32) archive.Queue {
 	return archive.Queue{Topic: topic, ID: id}
 }
 
+func (l archiveLog) QueueEnd(topic string, id int32) int64 {
+	_, end, _ := l.s.QueueRangeWithUnconfirmed(topic, id)
+	return end
+}
+
+// mayHaveArchived reports whether the archive has, or may have, messages of a queue that has none in the commit log.
+func (s *Store) mayHaveArchived(q *queue, logStart int64) bool {
+	local := archive.Queue{Topic: q.topic, ID: q.id, First: q.end.Load(), LogStart: logStart}
+	return s.deps.Archive.InUse() && s.deps.Archive.First(local, 0) < local.First
+}
+
 // localPart says where a queue's records begin in the commit log. q.min lags behind from the deletion of a segment
 // until retention has trimmed the queues, even across a restart.
 func (s *Store) localPart(q *queue) archive.Queue {

@@ -50,7 +50,7 @@ func (r *recovery) openQueues() (err error) {
 	return nil
 }
 
-// assessQueues must run between openQueues and openIndex, which can also require a full scan.
+// assessQueues decides whether queues may be missing. It must precede openIndex, which can also require a full scan.
 func (r *recovery) assessQueues() archive.QueueState {
 	earlier := r.oldMarker.unreported.queues
 	switch {

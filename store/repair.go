@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rocketd/internal/storage/archive"
 	"rocketd/internal/storage/dirlock"
 	"rocketd/internal/storage/handover"
 	"rocketd/vfs"
@@ -47,6 +48,7 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 		cfg.StoreType = rocksDBStoreType
 	}
 	r.aside = path.Join(r.root, "damaged-"+strconv.FormatInt(deps.Clock.Now().UnixMilli(), 10))
+	fromJava := r.queuesAreFromJava()
 	err = r.prepare(cut, more)
 	r.close()
 	release()
@@ -56,6 +58,9 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 	s, err := Open(cfg, deps)
 	if err != nil {
 		return err
+	}
+	if fromJava { // prepare has removed the evidence
+		s.lost.queues = archive.QueuesFromJava
 	}
 	for _, step := range r.afterRecovery {
 		if err = step(s); err != nil {
@@ -75,6 +80,20 @@ type repair struct {
 
 func (r *repair) reportAction(file string, offset int64, format string, args ...any) {
 	r.emitAction(Finding{File: file, Offset: offset, Text: fmt.Sprintf(format, args...)})
+}
+
+// queuesAreFromJava reports whether a start would attribute missing consume queues to Java.
+func (r *repair) queuesAreFromJava() bool {
+	checkpoint, err := loadCheckpoint(r.fs, path.Join(r.root, "checkpoint"))
+	if err != nil || len(r.queueDirs(path.Join(r.root, "consumequeue"))) == 0 {
+		return false
+	}
+	_, old, intact, _ := loadMarker(r.fs, r.root, "", checkpoint.onDisk()) // an unreadable marker is not intact
+	state := old.unreported.queues
+	if intact && !checkpoint.damaged && !old.matchesCheckpoint(checkpoint.onDisk()) {
+		state = max(state, archive.QueuesFromJava)
+	}
+	return state == archive.QueuesFromJava
 }
 
 // prepare makes the changes that recovery would not make by itself, and forces the next start to scan the whole commit

@@ -351,7 +351,7 @@ func (s *Store) CleanQueues(may func(topic string, queueID int32) bool) error {
 	logMin := s.log.minOffset()
 	expired := func(q *queue) bool {
 		u, ok := q.entry(q.end.Load() - 1)
-		return ok && u.valid() && u.phyOffset+int64(u.size) <= logMin && may(q.topic, q.id)
+		return ok && u.valid() && u.phyOffset+int64(u.size) <= logMin && !s.mayHaveArchived(q, logMin) && may(q.topic, q.id)
 	}
 	for _, topic := range s.queues.topics() {
 		if err := s.deleteQueues(topic, expired); err != nil {

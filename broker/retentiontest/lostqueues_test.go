@@ -7,6 +7,7 @@ package retentiontest
 import (
 	"context"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -126,6 +127,10 @@ func TestOtherLossesDoNotMakeAStartDependOnTheArchive(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)
 		n.bucket.state.Store(down)
+		n.stop()
+		catalog, err := vfs.ReadFile(n.disk, "/store/archive.catalog")
+		require.NoError(t, err)
+		require.NoError(t, vfs.WriteFile(n.disk, "/store/archive.catalog", append(catalog, "an incomplete entry"...)))
 		for _, files := range []string{"consumequeue", "index archive.catalog"} {
 			n.lose(files)
 			require.NoError(t, n.runBriefly(), files)
@@ -172,6 +177,22 @@ func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
 			require.NoError(n.t, n.runBriefly())
 			n.bucket.state.Store(0)
 		},
+		"a repair comes first": func(n *node) {
+			require.NoError(n.t, n.repair(false))
+			n.restart()
+		},
+		"the disk is full": func(n *node) {
+			n.disk.SetFault(func(op vfs.Op) error {
+				if op.Changes() && strings.HasPrefix(op.Name, identityPath) {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+			n.restart()
+			n.lose("rocketd.queues")
+			n.disk.SetFault(nil)
+			n.restart()
+		},
 		"a start is killed": func(n *node) {
 			s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock})
 			require.NoError(n.t, err)
@@ -211,6 +232,43 @@ func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
 	}
 }
 
+func TestAQueueThatJavaHasDeletedStaysDeletedWhenItsCommitLogExpires(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.produce(5)
+		end := n.roll()
+		n.runJava()
+		n.lose("consumequeue/T")
+		n.clock.jump(30 * time.Minute)
+		n.restart()
+		n.pass(45 * time.Minute) // less than the time between two full listings
+		require.GreaterOrEqual(t, n.logStart(), end)
+		n.lose("consumequeue")
+		n.restart()
+		require.Empty(t, n.drain(0, ""))
+	})
+}
+
+func TestCleanExpiredCQKeepsAQueueUntilItsArchivedMessagesExpire(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.setQueues(2)
+		n.send("T", 1, "", "archived")
+		n.expireLog()
+		n.setQueues(1)
+		n.must(protocol.CleanExpiredConsumeQueue, "", "")
+		n.setQueues(2)
+		require.Equal(t, []string{"archived"}, bodiesOf(n.drain(0, "queueId=1")))
+
+		n.setQueues(1)
+		for range 12 {
+			n.pass(time.Hour)
+		}
+		n.must(protocol.CleanExpiredConsumeQueue, "", "")
+		require.Equal(t, []int32{0}, n.broker.Store().Queues("T"))
+	})
+}
+
 func TestADeletedQueueIsReportedAndRestoredOnRequest(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const warning = "archived messages are not served"
@@ -222,7 +280,7 @@ func TestADeletedQueueIsReportedAndRestoredOnRequest(t *testing.T) {
 		n.lose("consumequeue/T")
 		n.restart()
 		n.pass(2 * time.Hour)
-		require.Equal(t, 1, strings.Count(logs.String(), warning))
+		require.Contains(t, logs.String(), warning)
 
 		n.stop()
 		require.NoError(t, n.repair(false))

@@ -70,6 +70,16 @@ func (a storeArchive) open() (archive.Objects, error) {
 	return archive.NewDirectory(vfs.OS, a.location), nil
 }
 
+var errArchiveElsewhere = errors.New("the store has used an archive that is not here; if archiveUrl is set, pass the Broker's configuration with -c")
+
+// openOwn fails if the configuration lacks the store's archiveUrl.
+func (a storeArchive) openOwn() (archive.Objects, error) {
+	if a.elsewhere {
+		return nil, errArchiveElsewhere
+	}
+	return a.open()
+}
+
 func (a storeArchive) list(ctx context.Context) (archive.Objects, []archive.Stored, error) {
 	objects, err := a.open()
 	if err != nil {
@@ -86,7 +96,7 @@ func (a storeArchive) list(ctx context.Context) (archive.Objects, []archive.Stor
 func (a storeArchive) check(ctx context.Context, download bool, say func(store.Finding)) (intact int, err error) {
 	switch {
 	case a.elsewhere:
-		say(store.Finding{File: a.location, Offset: -1, Text: "the store has used an archive that is not here; if archiveUrl is set, pass the Broker's configuration with -c"})
+		say(store.Finding{File: a.location, Offset: -1, Text: errArchiveElsewhere.Error()})
 		return 0, nil
 	case a.inS3() && !download:
 		say(store.Finding{File: a.location, Offset: -1, Text: "the archive was not checked; check --s3 downloads and verifies all of its objects"})

@@ -53,6 +53,8 @@ type Log interface {
 	Head(phyOffset int64) ([]byte, error)
 	Topics() []string
 	Queue(topic string, id int32) Queue
+	// QueueEnd returns the offset of a queue's next message, which is 0 if the queue does not exist.
+	QueueEnd(topic string, id int32) int64
 	// Extents returns the part of each queue of a topic that lies between two commit log offsets.
 	Extents(topic string, from, to int64) []Extent
 	// StoreMs returns the store time of a message. It may read from disk.
@@ -175,12 +177,13 @@ type Archive struct {
 	worked notify.Broadcast // an upload or a round has ended
 
 	// Only Run uses these.
-	started    time.Time
-	listing    listing
-	published  published
-	cursors    cursors
-	expiry     expiryState
-	queueCheck queueCheck
+	started   time.Time
+	listing   listing
+	published published
+	cursors   cursors
+	expiry    expiryState
+
+	queuesCheckedAt time.Time // the full listing that updateDeletedQueues has last used
 }
 
 // New does no I/O.
@@ -189,6 +192,7 @@ func New(cfg Config, deps Deps) *Archive {
 	a.deps.Policy = a.withTombstones(deps.Policy)
 	a.owner.masterFrom, a.replica.offers = maxOffset, make(chan objectName, maxOffers)
 	a.listing.foreign, a.listing.removed, a.listing.failed = map[objectName]bool{}, map[objectName]bool{}, map[objectName]indexFailure{}
+	a.local.values.catalogBytes, a.local.saved.catalogBytes = unknownSize, unknownSize
 	a.catalog.init()
 	return a
 }
@@ -214,6 +218,10 @@ func (a *Archive) Open(log Log, fsys vfs.FS) {
 		a.owner.owns.Store(true)
 	} else {
 		a.loadLocalState()
+		if log.Bounds().End == 0 { // a new store has no catalog to lose
+			a.local.setCatalogBytes(0)
+			a.saveLocalState()
+		}
 	}
 }
 
@@ -301,7 +309,8 @@ func (a *Archive) finishRound(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	a.checkQueues()
+	a.updateDeletedQueues()
+	a.noteCatalogSize()
 	switch changed := a.health.record(a.deps.Clock.Now(), err); {
 	case changed && err != nil:
 		a.deps.Log.Error().Err(err).Str("archive", a.cfg.Location).

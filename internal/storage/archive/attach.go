@@ -58,7 +58,7 @@ func (c *catalog) summarize(deleted map[string]int64) (all []QueueSummary) {
 func offline(fsys vfs.FS, root, file string) *Archive {
 	a := New(Config{Root: root}, Deps{Log: zerolog.Nop()})
 	a.cache.close()
-	a.file.fs, a.file.name = fsys, path.Join(root, file)
+	a.fs, a.file.fs, a.file.name = fsys, fsys, path.Join(root, file)
 	a.catalog.pages.fs, a.catalog.pages.name = fsys, path.Join(root, pagesFile)
 	return a
 }

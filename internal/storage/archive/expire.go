@@ -93,7 +93,8 @@ func (a *Archive) checkRestart(topic string, id int32, deletedAt int64) {
 	}
 	a.expiry.hidden[key] = true
 	a.deps.Log.Error().Str("topic", topic).Int32("queue", id).Int("objects", hidden).
-		Msg("a queue has restarted at a lower offset, so its archived messages are not served; rocketd archive export saves them until they expire")
+		Msg("a queue has restarted at a lower offset, so its archived messages are not served; rocketd archive export saves them until they expire, " +
+			"and rocketd store repair --deleted-queues restores a queue that is still empty")
 }
 
 // expireIfDue tracks failed deletions apart from the round, because they must neither delay uploads nor look like lost ones.

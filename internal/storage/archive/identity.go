@@ -46,7 +46,6 @@ type identity struct {
 	Deleted  map[string]int64 `json:"deletedTopics,omitempty"` // tombstones.go
 
 	DeletedQueues map[string]int64 `json:"deletedQueues,omitempty"` // lostqueues.go
-	NoObjects     bool             `json:"noObjects,omitempty"`     // so a missing catalog is no loss
 }
 
 func (id *identity) allEpochs() []epoch {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// localstate.go: archive.local, which has what one replica must report after a restart: where its objects were, and how many
-// messages a full disk has cost. It is not replicated, and a missing or damaged file counts as empty.
+// localstate.go: archive.local, which has what one replica must know after a restart: where its objects were, how many messages
+// a full disk has cost, and the size of its catalog. It is not replicated, and a missing or damaged file counts as empty.
 
 package archive
 
@@ -17,7 +17,8 @@ import (
 
 const (
 	localFile   = "archive.local" // in the store's root directory
-	localFormat = "version 1\nlocation %q\nlost %d\nlostAt %d\n"
+	localFormat = "version 1\nlocation %q\nlost %d\nlostAt %d\ncatalog %d\n"
+	unknownSize = -1
 	// lossTTL is how long lost messages are reported after the last one.
 	lossTTL = 7 * 24 * time.Hour
 )
@@ -25,6 +26,7 @@ const (
 type localValues struct {
 	location       string
 	lost, lostAtMs int64
+	catalogBytes   int64
 }
 
 func (v localValues) recentlyLost(nowMs int64) int64 {
@@ -59,10 +61,25 @@ func (s *localState) addLoss(count, nowMs int64) {
 	s.values.lost, s.values.lostAtMs = s.values.recentlyLost(nowMs)+count, nowMs
 }
 
+func (s *localState) setCatalogBytes(size int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.values.catalogBytes = size
+}
+
+// noteCatalogSize records the size of the catalog's file, once a listing has completed it.
+func (a *Archive) noteCatalogSize() {
+	if a.InUse() && (a.catalog.isListed() || a.catalog.hasForeign()) {
+		a.file.mu.Lock()
+		defer a.file.mu.Unlock()
+		a.local.setCatalogBytes(a.file.size)
+	}
+}
+
 func (a *Archive) loadLocalState() {
 	var v localValues
 	text, _ := vfs.ReadFile(a.fs, path.Join(a.cfg.Root, localFile))
-	if _, err := fmt.Sscanf(string(text), localFormat, &v.location, &v.lost, &v.lostAtMs); err == nil {
+	if _, err := fmt.Sscanf(string(text), localFormat, &v.location, &v.lost, &v.lostAtMs, &v.catalogBytes); err == nil {
 		a.local.values, a.local.saved = v, v
 	}
 }
@@ -73,7 +90,7 @@ func (a *Archive) saveLocalState() {
 	if v == a.local.saved {
 		return
 	}
-	if vfs.WriteFileAtomic(a.fs, path.Join(a.cfg.Root, localFile), fmt.Appendf(nil, localFormat, v.location, v.lost, v.lostAtMs)) == nil {
+	if vfs.WriteFileAtomic(a.fs, path.Join(a.cfg.Root, localFile), fmt.Appendf(nil, localFormat, v.location, v.lost, v.lostAtMs, v.catalogBytes)) == nil {
 		a.local.saved = v
 	}
 }

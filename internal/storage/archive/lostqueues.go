@@ -8,13 +8,12 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
-	"time"
 
 	"rocketd/vfs"
 )
@@ -31,31 +30,31 @@ const (
 	QueuesDamaged                      // files are missing or invalid
 )
 
-// LostQueue is a consume queue that begins below the end of its archived messages, which are therefore not served.
+// LostQueue is a consume queue that is missing or ends before its archived messages, which are therefore not served.
 type LostQueue struct {
 	Topic   string
 	ID      int32
 	End     int64 // of the archived messages
-	Deleted bool  // it was already lost while the store was intact
+	Deleted bool  // the queue was deleted without a tombstone
 
 	lastPhy int64 // the commit log offset at which its newest span begins
 }
 
 func (q LostQueue) key() string { return fmt.Sprint(q.Topic, "@", q.ID) }
 
-// lostQueues locks the catalog for one queue at a time. The result is sorted.
-func (c *catalog) lostQueues(logStart int64, first func(topic string, id int32) int64, deletedAt func(topic string) int64) (lost []LostQueue) {
+// lostQueues compares the spans before a commit log offset with the ends of the consume queues. The result is sorted.
+func (c *catalog) lostQueues(before int64, end func(topic string, id int32) int64, deletedAt func(topic string) int64) (lost []LostQueue) {
 	ids := c.queueIDs()
 	for _, topic := range slices.Sorted(maps.Keys(ids)) {
 		slices.Sort(ids[topic])
 		for _, id := range ids[topic] {
 			found := LostQueue{Topic: topic, ID: id}
-			c.view(Queue{Topic: topic, ID: id, First: maxOffset, LogStart: logStart}, deletedAt(topic), func(spans spanList) {
+			c.view(Queue{Topic: topic, ID: id, First: maxOffset, LogStart: before}, deletedAt(topic), func(spans spanList) {
 				for _, s := range spans.overlapping(spans.len() - 1) {
 					found.End, found.lastPhy = max(found.End, s.end()), max(found.lastPhy, s.phy())
 				}
 			})
-			if found.End > first(topic, id) {
+			if found.End > end(topic, id) {
 				lost = append(lost, found)
 			}
 		}
@@ -67,14 +66,15 @@ func (c *catalog) lostQueues(logStart int64, first func(topic string, id int32) 
 type QueueSearch struct {
 	FS         vfs.FS
 	Root       string
-	Log        Bounds
-	First      func(topic string, id int32) int64 // as in Queue
+	Before     int64 // the search ignores the messages from this commit log offset on
+	LogEnd     int64
+	QueueEnd   func(topic string, id int32) int64
 	Tombstones map[string]int64
 	// Objects is called if the catalog is missing or damaged. If it is nil, the search uses what is left of the catalog.
 	Objects func() (Objects, error)
 }
 
-// FindLostQueues reads the whole catalog. It changes neither that nor the archive.
+// FindLostQueues searches the whole catalog. It changes neither the catalog nor the archive.
 func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 	a := offline(s.FS, s.Root, catalogFile)
 	defer a.catalog.pages.close()
@@ -84,16 +84,16 @@ func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 	if s.Objects != nil && !a.catalogIsIntact() {
 		contents, err := a.completeCatalog(ctx, s)
 		if err != nil {
-			return nil, fmt.Errorf("consume queues may be lost, and %s is missing or damaged, so the archive must be readable: %w; "+
-				"if the archive is lost too, remove archiveUrl, %s and %s", a.file.name, errors.Join(err, ctx.Err()), catalogFile, identityName)
+			return nil, cmp.Or(ctx.Err(),
+				fmt.Errorf("consume queues may be lost, and %s is missing or damaged, so the archive must be readable: %w", a.file.name, err))
 		}
 		if contents.head != nil {
-			deleted = contents.head.deletedBefore(s.Log.End, nil)
+			deleted = contents.head.deletedBefore(s.LogEnd, nil)
 		}
 	}
 	maps.Copy(deleted, id.Deleted)
 	maps.Copy(deleted, s.Tombstones)
-	lost := a.catalog.lostQueues(s.Log.Start, s.First, func(topic string) int64 { return deleted[topic] })
+	lost := a.catalog.lostQueues(s.Before, s.QueueEnd, func(topic string) int64 { return deleted[topic] })
 	for i, q := range lost {
 		lastPhy, recorded := id.DeletedQueues[q.key()]
 		lost[i].Deleted = recorded && q.lastPhy <= lastPhy
@@ -101,12 +101,14 @@ func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 	return lost, errors.Join(ctx.Err(), a.catalog.pages.err())
 }
 
+// catalogIsIntact accepts an entry that a crash has left incomplete, if the file's last size is known.
 func (a *Archive) catalogIsIntact() bool {
-	info, err := a.file.fs.Stat(a.file.name)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size == 0) {
-		return a.identity.get().NoObjects
+	a.loadLocalState()
+	if size := a.local.get().catalogBytes; size != unknownSize {
+		return a.file.size >= size
 	}
-	return err == nil && info.Size == a.file.size
+	info, err := a.fs.Stat(a.file.name)
+	return err == nil && info.Size > 0 && info.Size == a.file.size
 }
 
 // completeCatalog adds the objects that precede the commit log to an offline catalog. The running archive later decides whether
@@ -121,9 +123,9 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 		return nil, err
 	}
 	if store := a.identity.get().Store; store != "" && (c.IsEmpty() || (c.head != nil && c.head.Store != store)) {
-		return nil, errors.New("archiveUrl in the configuration (-c) does not name this store's archive")
+		return nil, errors.New("the configured archive is not this store's; pass the Broker's configuration with -c, and check its archiveUrl")
 	}
-	unseen := a.unseen(c.history.before(s.Log.Start))
+	unseen := a.unseen(c.history.before(s.Before))
 	return c, c.eachIndex(ctx, unseen, func(int, int) {}, func(objectName, error) {}, func(o *listed, x *index) error {
 		a.catalog.add(o.name, o.size, x.summary())
 		return nil
@@ -133,7 +135,7 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 // Objects returns the storage of the objects.
 func (a *Archive) Objects() Objects { return a.objects }
 
-// SetDeletedQueues records the lost queues of an intact store. Save makes that durable.
+// SetDeletedQueues records that lost queues were deleted without a tombstone. Save makes that durable.
 func (a *Archive) SetDeletedQueues(lost []LostQueue) {
 	var deleted map[string]int64
 	if len(lost) > 0 {
@@ -145,39 +147,23 @@ func (a *Archive) SetDeletedQueues(lost []LostQueue) {
 	a.identity.set(func(id *identity) { id.DeletedQueues = deleted })
 }
 
-// queueCheck is the state of checkQueues.
-type queueCheck struct {
-	listedAt time.Time
-	reported map[string]int // the number of lost queues, by topic
+// DeletedQueuesUnsaved reports whether Save has yet to write the result of SetDeletedQueues, as on a full disk.
+func (a *Archive) DeletedQueuesUnsaved() bool {
+	a.identity.mu.Lock()
+	defer a.identity.mu.Unlock()
+	return !maps.Equal(a.identity.get().DeletedQueues, a.identity.saved.DeletedQueues)
 }
 
-// checkQueues records and reports the lost queues after each full listing.
-func (a *Archive) checkQueues() {
-	check := &a.queueCheck
-	if check.listedAt.Equal(a.listing.fullAt) || !a.Known() {
+// updateDeletedQueues records the lost queues after each full listing. A start does not find them if 0.2.0 ran after Apache
+// RocketMQ, or on a new slave.
+func (a *Archive) updateDeletedQueues() {
+	if a.queuesCheckedAt.Equal(a.listing.fullAt) || !a.Known() {
 		return
 	}
-	check.listedAt = a.listing.fullAt
-	first := func(topic string, id int32) int64 { return a.log.Queue(topic, id).First }
-	lost := a.catalog.lostQueues(a.log.Bounds().Start, first, func(topic string) int64 { return a.deps.Policy(topic).DeletedAt })
-	if a.catalog.pages.err() != nil {
-		return
+	a.queuesCheckedAt = a.listing.fullAt
+	lost := a.catalog.lostQueues(maxOffset, a.log.QueueEnd, func(topic string) int64 { return a.deps.Policy(topic).DeletedAt })
+	if a.catalog.pages.err() == nil {
+		a.SetDeletedQueues(lost)
+		_ = a.Save() // each round tries again
 	}
-	a.SetDeletedQueues(lost)
-	_ = a.Save() // each round tries again
-	if !a.deps.IsMaster() {
-		return
-	}
-	counts := map[string]int{}
-	for _, q := range lost {
-		counts[q.Topic]++
-	}
-	for _, topic := range slices.Sorted(maps.Keys(counts)) {
-		if counts[topic] > check.reported[topic] {
-			a.deps.Log.Warn().Str("topic", topic).Int("queues", counts[topic]).
-				Msg("archived messages are not served, because their consume queues were deleted, for example by Apache RocketMQ; " +
-					"rocketd archive export saves the messages, and rocketd store repair --deleted-queues restores the queues that are still empty")
-		}
-	}
-	check.reported = counts
 }

@@ -71,10 +71,6 @@ func (a *Archive) Save() error {
 	a.tombstonesMu.Lock()
 	a.keepTombstones(a.prunedTombstones())
 	a.tombstonesMu.Unlock()
-	if a.catalog.isListed() || a.catalog.hasForeign() {
-		empty := a.catalog.isEmpty()
-		a.identity.set(func(id *identity) { id.NoObjects = empty })
-	}
 	if err := a.identity.save(); !vfs.Full(err) {
 		return err
 	}

@@ -18,14 +18,16 @@ import (
 	"rocketd/table"
 )
 
-// RepairQueues must precede meta.RepairTables, which lowers consumer offsets to the ends of the queues.
+// RepairQueues returns the step of a repair that restores lost queues. It must precede meta.RepairTables, which lowers consumer
+// offsets to the ends of the queues.
 func RepairQueues(ctx context.Context, objects func() (archive.Objects, error), withDeleted bool) func(store.RepairDir) error {
 	return func(dir store.RepairDir) error {
 		dir.AfterRecovery(func(s *store.Store) error {
-			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clockwork.NewRealClock()})
-			if err := topics.Load(); err != nil {
-				return err
+			if s.QueueState() == archive.QueuesFromJava && !withDeleted {
+				return nil // the next start records the missing queues as deleted
 			}
+			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clockwork.NewRealClock()})
+			_ = topics.Load() // an unreadable file counts as lost, and the check after the repair reports it
 			all, _ := topics.All()
 			queues := Queues{Store: s, Root: dir.Root, Topics: topics, TopicsLost: len(all) == 0, Objects: objects, WithDeleted: withDeleted}
 			restored, err := queues.Restore(ctx)
@@ -47,30 +49,28 @@ type Queues struct {
 	Store       *store.Store
 	Root        string
 	Topics      *meta.Topics
-	TopicsLost  bool                            // so a topic that Topics lacks need not have been deleted
-	Objects     func() (archive.Objects, error) // as in archive.QueueSearch
+	TopicsLost  bool                            // Topics may lack topics that were never deleted
+	Objects     func() (archive.Objects, error) // opens the archive if the catalog is not intact; it may be nil
 	WithDeleted bool                            // also restore the queues that were deleted without a tombstone
 }
 
-// Lost returns the queues whose archived messages are not served.
-func (r Queues) Lost(ctx context.Context) ([]archive.LostQueue, error) {
-	marks := r.Store.Marks()
-	if marks.Min == 0 {
+// Lost returns the queues whose archived messages before a commit log offset are not served.
+func (r Queues) Lost(ctx context.Context, before int64) ([]archive.LostQueue, error) {
+	if before == 0 {
 		return nil, nil
 	}
 	return archive.FindLostQueues(ctx, archive.QueueSearch{
-		FS: r.Store.Files(), Root: r.Root, Log: archive.Bounds{Start: marks.Min, End: marks.Appended},
-		Tombstones: r.Topics.Removed(), Objects: r.Objects,
-		First: func(topic string, id int32) int64 {
-			first, _, _ := r.Store.QueueRangeWithUnconfirmed(topic, id)
-			return first
+		FS: r.Store.Files(), Root: r.Root, Before: before, LogEnd: r.Store.Marks().Appended, Tombstones: r.Topics.Removed(), Objects: r.Objects,
+		QueueEnd: func(topic string, id int32) int64 {
+			_, end, _ := r.Store.QueueRangeWithUnconfirmed(topic, id)
+			return end
 		},
 	})
 }
 
 // Restore makes the lost queues that are empty continue after their archived messages.
 func (r Queues) Restore(ctx context.Context) (restored []archive.LostQueue, err error) {
-	lost, err := r.Lost(ctx)
+	lost, err := r.Lost(ctx, r.Store.Marks().Min)
 	if err != nil {
 		return nil, err
 	}
