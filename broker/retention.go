@@ -167,7 +167,7 @@ func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 		return nil
 	}
 	queues := restore.Queues{
-		Store: b.store, Root: b.cfg.Load().StorePathRootDir, Topics: b.topics,
+		Store: b.store, Root: b.cfg.Load().StorePathRootDir, Clock: b.clock, Topics: b.topics,
 		TopicsLost: slices.Contains(b.replication.Manifest.Lost(), replication.TopicsFile),
 	}
 	if state == archive.QueuesFromJava {

@@ -123,6 +123,45 @@ func TestAStoreWithoutQueuesAndCatalogNeedsItsArchive(t *testing.T) {
 	})
 }
 
+func TestAStoreWithoutQueuesAndCatalogNeedsEachObject(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.lose("consumequeue archive.catalog")
+		objects := n.objects()
+		newest := objects[len(objects)-1].Name
+		require.NoError(t, n.bucket.Objects.Remove(t.Context(), newest))
+		require.ErrorContains(t, n.runBriefly(), newest)
+		require.ErrorContains(t, n.repair(false), newest)
+
+		n.takeOver(true)
+		n.restart()
+		require.EqualValues(t, 12, n.committed())
+		require.Equal(t, n.archived(), bodiesOf(n.drain(0, "")))
+	})
+}
+
+func TestAStoreWithoutCatalogDoesNotAcceptAWrongArchive(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n, other := withArchived(t), withArchived(t)
+		other.stop()
+		n.commit(12)
+		n.lose("archive.catalog")
+		own := n.bucket
+		for _, n.bucket = range []*bucket{newNode(t).bucket, other.bucket} {
+			n.restart()
+			n.pass(time.Minute)
+			n.requireUnavailable(12)
+			require.NotEmpty(t, n.report().Archive.Error)
+		}
+		n.lose("consumequeue")
+		n.bucket = own
+		n.restart()
+		require.EqualValues(t, 12, n.committed())
+		n.requireOwner()
+	})
+}
+
 func TestOtherLossesDoNotMakeAStartDependOnTheArchive(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)

@@ -129,6 +129,11 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	}
 	objects, strayMarkers := parseListing(infos)
 	files := parseMetaFiles(infos)
+	if len(objects) == 0 && files.newestManifest() == "" {
+		if err := a.checkMayBeEmpty(); err != nil {
+			return err
+		}
+	}
 	head, err := a.readHead(ctx, files)
 	if err != nil {
 		return err

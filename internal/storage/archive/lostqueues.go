@@ -67,6 +67,7 @@ type QueueSearch struct {
 	FS         vfs.FS
 	Root       string
 	Before     int64 // the search ignores the messages from this commit log offset on
+	NowMs      int64
 	LogEnd     int64
 	QueueEnd   func(topic string, id int32) int64
 	Tombstones map[string]int64
@@ -112,7 +113,7 @@ func (a *Archive) catalogIsIntact() bool {
 }
 
 // completeCatalog adds the objects that precede the commit log to an offline catalog. The running archive later decides whether
-// to serve them, and reports the unreadable ones.
+// to serve them.
 func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents, error) {
 	objects, err := s.Objects()
 	if err != nil {
@@ -123,13 +124,22 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 		return nil, err
 	}
 	if store := a.identity.get().Store; store != "" && (c.IsEmpty() || (c.head != nil && c.head.Store != store)) {
-		return nil, errors.New("the configured archive is not this store's; pass the Broker's configuration with -c, and check its archiveUrl")
+		return nil, errors.New("the configured archive is empty or another store's; pass broker.conf with -c, and check archiveUrl and its disk")
 	}
-	unseen := a.unseen(c.history.before(s.Before))
-	return c, c.eachIndex(ctx, unseen, func(int, int) {}, func(objectName, error) {}, func(o *listed, x *index) error {
+	request, err := a.readTakeover(c.head)
+	if err != nil {
+		return nil, err
+	}
+	var unreadable error // such an object may have the end of a queue
+	err = c.eachIndex(ctx, a.unseen(c.history.before(s.Before)), func(int, int) {}, func(name objectName, err error) {
+		if name.endMs() > s.NowMs && (request == nil || !request.DropMissing) {
+			unreadable = fmt.Errorf("%s: %w; restore the object, or delete it and run rocketd archive takeover --drop-missing", name, err)
+		}
+	}, func(o *listed, x *index) error {
 		a.catalog.add(o.name, o.size, x.summary())
 		return nil
 	})
+	return c, cmp.Or(err, unreadable)
 }
 
 // Objects returns the storage of the objects.

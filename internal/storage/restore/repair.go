@@ -26,10 +26,11 @@ func RepairQueues(ctx context.Context, objects func() (archive.Objects, error), 
 			if s.QueueState() == archive.QueuesFromJava && !withDeleted {
 				return nil // the next start records the missing queues as deleted
 			}
-			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clockwork.NewRealClock()})
+			clock := clockwork.NewRealClock()
+			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clock})
 			_ = topics.Load() // an unreadable file counts as lost, and the check after the repair reports it
 			all, _ := topics.All()
-			queues := Queues{Store: s, Root: dir.Root, Topics: topics, TopicsLost: len(all) == 0, Objects: objects, WithDeleted: withDeleted}
+			queues := Queues{Store: s, Root: dir.Root, Clock: clock, Topics: topics, TopicsLost: len(all) == 0, Objects: objects, WithDeleted: withDeleted}
 			restored, err := queues.Restore(ctx)
 			if err != nil {
 				return err
@@ -48,6 +49,7 @@ func RepairQueues(ctx context.Context, objects func() (archive.Objects, error), 
 type Queues struct {
 	Store       *store.Store
 	Root        string
+	Clock       clockwork.Clock
 	Topics      *meta.Topics
 	TopicsLost  bool                            // Topics may lack topics that were never deleted
 	Objects     func() (archive.Objects, error) // opens the archive if the catalog is not intact; it may be nil
@@ -61,6 +63,7 @@ func (r Queues) Lost(ctx context.Context, before int64) ([]archive.LostQueue, er
 	}
 	return archive.FindLostQueues(ctx, archive.QueueSearch{
 		FS: r.Store.Files(), Root: r.Root, Before: before, LogEnd: r.Store.Marks().Appended, Tombstones: r.Topics.Removed(), Objects: r.Objects,
+		NowMs: r.Clock.Now().UnixMilli(),
 		QueueEnd: func(topic string, id int32) int64 {
 			_, end, _ := r.Store.QueueRangeWithUnconfirmed(topic, id)
 			return end
