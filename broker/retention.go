@@ -178,7 +178,7 @@ func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 		b.archive.SetDeletedQueues(deleted)
 		return b.archive.Save()
 	}
-	if state == archive.QueuesDamaged { // no other start may depend on the archive
+	if state == archive.QueuesDamaged { // only this state may make startup wait for the archive
 		queues.Objects = func() (archive.Objects, error) {
 			b.log.Warn().Msg("consume queues may be lost, and the archive's catalog is missing or damaged; reading the index of each object")
 			return b.archive.Objects(), nil

@@ -58,11 +58,11 @@ func (r *recovery) assessQueues() archive.QueueState {
 		return archive.QueuesVerified
 	case r.list != nil && !r.fullScan():
 		return earlier
-	case !r.fromList && r.newest.size == 0: // no queue is left
+	case len(r.toRemove) > 0 || (!r.fromList && r.newest.size == 0): // files are invalid, or no queue is left
 		return archive.QueuesDamaged
 	case r.usedByJava() || earlier == archive.QueuesFromJava:
 		return max(earlier, archive.QueuesFromJava)
-	case r.list != nil || r.ownFilesLost || len(r.toRemove) > 0:
+	case r.list != nil || r.ownFilesLost:
 		return archive.QueuesDamaged
 	}
 	return max(earlier, archive.QueuesUnverified)

@@ -48,7 +48,6 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 		cfg.StoreType = rocksDBStoreType
 	}
 	r.aside = path.Join(r.root, "damaged-"+strconv.FormatInt(deps.Clock.Now().UnixMilli(), 10))
-	fromJava := r.queuesAreFromJava()
 	err = r.prepare(cut, more)
 	r.close()
 	release()
@@ -58,9 +57,6 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 	s, err := Open(cfg, deps)
 	if err != nil {
 		return err
-	}
-	if fromJava { // prepare has removed the evidence
-		s.lost.queues = archive.QueuesFromJava
 	}
 	for _, step := range r.afterRecovery {
 		if err = step(s); err != nil {
@@ -72,8 +68,9 @@ func Repair(cfg Config, deps Deps, cut bool, emit func(Finding), more ...func(Re
 
 type repair struct {
 	*checker
-	emitAction func(Finding)
-	aside      string // the directory damaged-<ms>, to which invalid files are moved
+	emitAction     func(Finding)
+	aside          string // the directory damaged-<ms>, to which invalid files are moved
+	queuesSetAside bool
 
 	afterRecovery []func(*Store) error
 }
@@ -82,10 +79,10 @@ func (r *repair) reportAction(file string, offset int64, format string, args ...
 	r.emitAction(Finding{File: file, Offset: offset, Text: fmt.Sprintf(format, args...)})
 }
 
-// queuesAreFromJava reports whether a start would attribute missing consume queues to Java.
+// queuesAreFromJava reports whether a start would attribute the missing consume queues of archived messages to Java.
 func (r *repair) queuesAreFromJava() bool {
 	checkpoint, err := loadCheckpoint(r.fs, path.Join(r.root, "checkpoint"))
-	if err != nil || len(r.queueDirs(path.Join(r.root, "consumequeue"))) == 0 {
+	if err != nil || r.queuesSetAside || !archive.HasCatalog(r.fs, r.root) {
 		return false
 	}
 	_, old, intact, _ := loadMarker(r.fs, r.root, "", checkpoint.onDisk()) // an unreadable marker is not intact
@@ -130,8 +127,12 @@ func (r *repair) prepare(cut bool, more []func(RepairDir) error) error {
 	if err := vfs.RemoveAll(r.fs, path.Join(r.root, handover.RecoveryFile)); err != nil { // it limits the rebuild
 		return err
 	}
-	// An abort file, a zeroed checkpoint and no recovery marker force a full scan.
-	if err := r.fs.Remove(path.Join(r.root, markerName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	// An abort file, a zeroed checkpoint and no recovery marker or queue list force a full scan.
+	name := markerName
+	if r.queuesAreFromJava() { // only the marker shows that
+		name = listName
+	}
+	if err := r.fs.Remove(path.Join(r.root, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := vfs.WriteFile(r.fs, path.Join(r.root, "abort"), []byte("0")); err != nil {
@@ -140,7 +141,7 @@ func (r *repair) prepare(cut bool, more []func(RepairDir) error) error {
 	if err := r.fs.SyncDir(r.root); err != nil {
 		return err
 	}
-	return vfs.WriteFile(r.fs, path.Join(r.root, "checkpoint"), make([]byte, checkpointBytes))
+	return vfs.WriteFileAtomic(r.fs, path.Join(r.root, "checkpoint"), make([]byte, checkpointBytes))
 }
 
 // checkLogExists fails if the commit log has no segments although consume queues have entries: its disk is probably not
@@ -372,6 +373,7 @@ func (r *repair) setAsideInvalidIn(dir string, size, multiple, minSize int64) er
 	}
 	for i, f := range found {
 		if !kept[f.name()] && (f.size != 0 || f.offset < 0 || i < len(found)-1) {
+			r.queuesSetAside = true
 			if err := r.setAside(f.name()); err != nil {
 				return err
 			}

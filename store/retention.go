@@ -345,16 +345,20 @@ func (x *keyIndex) dropBefore(logMin int64) error {
 	return nil
 }
 
-// CleanQueues deletes the consume queues whose messages have all expired and for which may returns true. Their offsets
-// restart at 0 if they are used again.
+// CleanQueues deletes the consume queues whose messages have all expired, also in the archive, and for which may returns true.
+// Their offsets restart at 0 if they are used again.
 func (s *Store) CleanQueues(may func(topic string, queueID int32) bool) error {
 	logMin := s.log.minOffset()
 	expired := func(q *queue) bool {
 		u, ok := q.entry(q.end.Load() - 1)
-		return ok && u.valid() && u.phyOffset+int64(u.size) <= logMin && !s.mayHaveArchived(q, logMin) && may(q.topic, q.id)
+		return ok && u.valid() && u.phyOffset+int64(u.size) <= logMin && may(q.topic, q.id)
 	}
 	for _, topic := range s.queues.topics() {
-		if err := s.deleteQueues(topic, expired); err != nil {
+		unarchived := map[*queue]bool{} // the archive must not be queried under the append lock
+		for _, q := range s.queues.topic(topic) {
+			unarchived[q] = !s.mayHaveArchived(q, logMin)
+		}
+		if err := s.deleteQueues(topic, func(q *queue) bool { return unarchived[q] && expired(q) }); err != nil {
 			return err
 		}
 	}

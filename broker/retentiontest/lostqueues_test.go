@@ -6,6 +6,7 @@ package retentiontest
 
 import (
 	"context"
+	"path"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,6 +33,7 @@ func (n *node) lose(files string) {
 			require.NoError(n.t, n.disk.WriteFileAt("/store/"+damaged, []byte("damage"), 10))
 		} else {
 			require.NoError(n.t, vfs.RemoveAll(n.disk, "/store/"+name))
+			require.NoError(n.t, n.disk.SyncDir(path.Dir("/store/"+name)))
 		}
 	}
 }
@@ -55,7 +57,66 @@ func (n *node) runBriefly() error {
 // runJava changes the checkpoint, by which a start recognizes a run of Apache RocketMQ.
 func (n *node) runJava() {
 	n.stop()
-	require.NoError(n.t, n.disk.WriteFileAt("/store/checkpoint", []byte{2}, 2))
+	checkpoint, err := vfs.ReadFile(n.disk, "/store/checkpoint")
+	require.NoError(n.t, err)
+	checkpoint[7]++
+	require.NoError(n.t, vfs.WriteFileAtomic(n.disk, "/store/checkpoint", checkpoint))
+}
+
+func (n *node) failWrites(prefix string) {
+	n.disk.SetFault(func(op vfs.Op) error {
+		if op.Changes() && strings.HasPrefix(op.Name, prefix) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+}
+
+func TestALostQueueIsRestoredAfterFailedWritesOfTheCatalog(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.failWrites("/store/archive.catalog")
+		n.produce(5)
+		n.expireLog()
+		n.disk.SetFault(nil)
+		n.pass(0)
+		n.lose("consumequeue")
+		n.bucket.state.Store(down)
+		require.NoError(t, n.runBriefly())
+		n.bucket.state.Store(0)
+		n.restart()
+		n.requireOwner()
+	})
+}
+
+func TestAnInvalidQueueFileIsNoDeletionByJava(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		for _, repair := range []bool{false, true} {
+			n := withArchived(t)
+			n.commit(12)
+			n.runJava()
+			require.NoError(t, vfs.WriteFile(n.disk, "/store/consumequeue/T/0/00000000000000000000", []byte("short")))
+			if repair {
+				require.NoError(t, n.repair(false))
+			}
+			n.restart()
+			require.EqualValues(t, 12, n.committed())
+			n.requireOwner()
+		}
+	})
+}
+
+func TestAnInterruptedRepairDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.runJava()
+		n.lose("consumequeue/T")
+		for _, n.disk = range crashesDuring(n.disk, func() { require.NoError(t, n.repair(false)) }) {
+			n.restart()
+			require.Empty(t, bodiesOf(n.drain(0, "")))
+			n.stop()
+		}
+	})
 }
 
 func TestALostQueueKeepsItsArchivedMessagesAndOffsets(t *testing.T) {
@@ -221,12 +282,7 @@ func TestARebuildDoesNotRestoreAQueueThatJavaHasDeleted(t *testing.T) {
 			n.restart()
 		},
 		"the disk is full": func(n *node) {
-			n.disk.SetFault(func(op vfs.Op) error {
-				if op.Changes() && strings.HasPrefix(op.Name, identityPath) {
-					return syscall.ENOSPC
-				}
-				return nil
-			})
+			n.failWrites(identityPath)
 			n.restart()
 			n.lose("rocketd.queues")
 			n.disk.SetFault(nil)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // catalogfile.go: archive.catalog, the journal of the catalog. It saves a start from reading the index of every object. The
-// manifest and a listing restore any entry that it lacks, so its write errors are only logged.
+// manifest and a listing restore any entry that it lacks, so a failed write is only logged and retried.
 
 package archive
 
@@ -56,9 +56,10 @@ type catalogLog struct {
 	fs   vfs.FS
 	name string
 
-	mu      sync.Mutex
-	size    int64 // of the valid entries
-	removed int   // entries of that kind
+	mu        sync.Mutex
+	size      int64  // of the valid entries
+	removed   int    // entries of that kind
+	unwritten []byte // the entries of failed appends
 }
 
 // scan visits the entries up to the first invalid one, and returns their size. visit must not retain their data.
@@ -97,12 +98,13 @@ func (l *catalogLog) scan(visit func(entry) error) (size int64, err error) {
 func (l *catalogLog) append(entries []entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var buf []byte
+	buf := l.unwritten
 	for _, e := range entries {
 		if buf = e.appendTo(buf); e.kind == entryRemoved {
 			l.removed++
 		}
 	}
+	l.unwritten = buf
 	f, err := l.fs.Open(l.name, vfs.Create)
 	if err != nil {
 		return err
@@ -111,10 +113,22 @@ func (l *catalogLog) append(entries []entry) error {
 	if err = errors.Join(err, f.Truncate(l.size+int64(len(buf))), f.Sync(), f.Close()); err != nil {
 		return err
 	}
+	l.unwritten = nil
 	if l.size += int64(len(buf)); l.size == int64(len(buf)) {
 		return l.fs.SyncDir(path.Dir(l.name))
 	}
 	return nil
+}
+
+// flush retries the failed appends, and returns the size of the file with all entries.
+func (l *catalogLog) flush() int64 {
+	l.mu.Lock()
+	size, unwritten := l.size, int64(len(l.unwritten))
+	l.mu.Unlock()
+	if unwritten > 0 {
+		_ = l.append(nil) // the first failure was logged
+	}
+	return size + unwritten
 }
 
 // compact rewrites the file with the entries to keep, once more objects have been removed than are left.

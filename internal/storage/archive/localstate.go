@@ -71,15 +71,14 @@ func (s *localState) setCatalogBytes(size int64) {
 func (a *Archive) noteCatalogSize() {
 	neverHadObjects := a.catalog.hasForeign() && a.local.get().catalogBytes == unknownSize
 	if a.InUse() && (a.catalog.isListed() || neverHadObjects) {
-		a.file.mu.Lock()
-		defer a.file.mu.Unlock()
-		a.local.setCatalogBytes(a.file.size)
+		a.local.setCatalogBytes(a.file.flush())
 	}
 }
 
 // checkMayBeEmpty fails if the store has had objects, but has lost the catalog that would report them as missing.
 func (a *Archive) checkMayBeEmpty() error {
-	if a.catalog.isListed() || a.file.size >= a.local.get().catalogBytes { // only Run changes the size
+	copiesFromMaster := !a.shared() && !a.deps.IsMaster()
+	if copiesFromMaster || a.catalog.isListed() || a.file.size >= a.local.get().catalogBytes { // only Run changes the size
 		return nil
 	}
 	return fmt.Errorf("%s is empty, and %s is missing or damaged: check archiveUrl and its disk; if the objects are lost, remove %s and restart",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// lostqueues.go: finds the consume queues that are missing, or have started again, although the archive has their messages.
+// lostqueues.go: finds the consume queues that are missing, or have restarted at a lower offset, although the archive has their messages.
 //
 // A start restores those that the store has lost. The others were deleted without a tombstone, as Apache RocketMQ does. They
 // are recorded in archive.identity, so that a later loss of files does not bring back their messages.
@@ -102,7 +102,7 @@ func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 	return lost, errors.Join(ctx.Err(), a.catalog.pages.err())
 }
 
-// catalogIsIntact accepts an entry that a crash has left incomplete, if the file's last size is known.
+// catalogIsIntact reports whether the valid entries reach the size in archive.local, or else the end of the file.
 func (a *Archive) catalogIsIntact() bool {
 	a.loadLocalState()
 	if size := a.local.get().catalogBytes; size != unknownSize {
@@ -123,7 +123,9 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	if err != nil {
 		return nil, err
 	}
-	if store := a.identity.get().Store; store != "" && (c.IsEmpty() || (c.head != nil && c.head.Store != store)) {
+	id := a.identity.get()
+	hadArchive := len(id.Owned) > 0 || a.local.get().catalogBytes > 0
+	if (c.IsEmpty() && hadArchive) || (c.head != nil && id.Store != "" && c.head.Store != id.Store) {
 		return nil, errors.New("the configured archive is empty or another store's; pass broker.conf with -c, and check archiveUrl and its disk")
 	}
 	request, err := a.readTakeover(c.head)
@@ -132,8 +134,12 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	}
 	var unreadable error // such an object may have the end of a queue
 	err = c.eachIndex(ctx, a.unseen(c.history.before(s.Before)), func(int, int) {}, func(name objectName, err error) {
-		if name.endMs() > s.NowMs && (request == nil || !request.DropMissing) {
-			unreadable = fmt.Errorf("%s: %w; restore the object, or delete it and run rocketd archive takeover --drop-missing", name, err)
+		switch {
+		case name.endMs() <= s.NowMs || (request != nil && request.DropMissing):
+		case errors.Is(err, ErrCold):
+			unreadable = fmt.Errorf("%s: %w", name, err)
+		default:
+			unreadable = fmt.Errorf("%s: %w; restore the object, or, on a master, delete it and run rocketd archive takeover --drop-missing", name, err)
 		}
 	}, func(o *listed, x *index) error {
 		a.catalog.add(o.name, o.size, x.summary())
@@ -164,8 +170,8 @@ func (a *Archive) DeletedQueuesUnsaved() bool {
 	return !maps.Equal(a.identity.get().DeletedQueues, a.identity.saved.DeletedQueues)
 }
 
-// updateDeletedQueues records the lost queues after each full listing. A start does not find them if 0.2.0 ran after Apache
-// RocketMQ, or on a new slave.
+// updateDeletedQueues records missing queues as deleted after each full listing. A start does not find them if 0.2.0 ran after
+// Apache RocketMQ, or on a new slave.
 func (a *Archive) updateDeletedQueues() {
 	if a.queuesCheckedAt.Equal(a.listing.fullAt) || !a.Known() {
 		return
