@@ -62,7 +62,7 @@ func (r *recovery) assessQueues() archive.QueueState {
 		return archive.QueuesDamaged
 	case r.usedByJava() || earlier == archive.QueuesFromJava:
 		return max(earlier, archive.QueuesFromJava)
-	case r.list != nil || r.ownFilesLost:
+	case r.list != nil || r.ownFilesLost || (!r.markerIntact && archive.HasIdentity(r.s.deps.FS, r.s.root)):
 		return archive.QueuesDamaged
 	}
 	return max(earlier, archive.QueuesUnverified)

@@ -125,7 +125,7 @@ func TestALostQueueKeepsItsArchivedMessagesAndOffsets(t *testing.T) {
 		"consumequeue",
 		"consumequeue/T",
 		"consumequeue/T rocketd.queues",
-		"consumequeue/T rocketd.queues rocketd.mark",
+		"consumequeue/T rocketd.queues rocketd.mark archive.catalog",
 		"consumequeue/T archive.catalog",
 		"consumequeue/T ~archive.catalog",
 		"consumequeue config/topics.json config/topics.json.bak",
@@ -148,6 +148,20 @@ func TestALostQueueKeepsItsArchivedMessagesAndOffsets(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestALostQueueIsRestoredAfterAKillWithoutAQueueList(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.send("Other", 0, "", "deleted")
+		n.must(protocol.DeleteTopicInBroker, "topic=Other", "") // this invalidates the list, and saves the offsets
+		n.disk = n.disk.Clone()
+		n.lose("consumequeue/T")
+		n.restart()
+		require.EqualValues(t, 12, n.committed())
+		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+	})
 }
 
 func TestACommitLogAndItsTablesSufficeForATakeover(t *testing.T) {
