@@ -171,10 +171,9 @@ func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 		TopicsLost: slices.Contains(b.replication.Manifest.Lost(), replication.TopicsFile),
 	}
 	if state != archive.QueuesUnverified { // a crash alone must not make startup wait for the archive
-		queues.Objects = func() (archive.Objects, error) {
+		queues.Source = b.archive.Source(func() {
 			b.log.Warn().Msg("consume queues may be lost, and the archive's catalog is missing or damaged; reading the index of each object")
-			return b.archive.Objects(), nil
-		}
+		})
 	}
 	restored, err := queues.Restore(ctx)
 	if err != nil {
@@ -187,7 +186,7 @@ func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 	if state != archive.QueuesFromJava {
 		return nil
 	}
-	queues.Objects = nil // the first listing finds the deleted queues that the catalog lacks
+	queues.Source.Open = nil // the first listing finds the deleted queues that the catalog lacks
 	deleted, err := queues.Lost(ctx, b.store.Marks().Appended)
 	if err != nil {
 		return err

@@ -41,17 +41,21 @@ func (n *node) lose(files string) {
 }
 
 func (n *node) repair(withDeleted bool) error {
-	queues := restore.RepairQueues(n.t.Context(), func() (archive.Objects, error) { return n.bucket, nil }, withDeleted)
+	location, place := n.cfg.ArchivePlace()
+	source := archive.Source{Location: location, Endpoint: place.Endpoint, Explicit: true, Open: func() (archive.Objects, error) { return n.bucket, nil }}
+	queues := restore.RepairQueues(n.t.Context(), source, withDeleted)
 	return store.Repair(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock}, false, func(store.Finding) {}, queues, meta.RepairTables)
 }
 
 // runBriefly stops the Broker a minute after its start has begun.
-func (n *node) runBriefly() error {
+func (n *node) runBriefly() error { return n.runFor(time.Minute) }
+
+func (n *node) runFor(d time.Duration) error {
 	deps := n.deps
 	deps.FS, deps.Clock = n.disk, n.clock
 	b, err := broker.New(n.cfg, deps)
 	require.NoError(n.t, err)
-	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(n.t.Context(), d)
 	defer cancel()
 	return b.Run(ctx)
 }
@@ -218,9 +222,10 @@ func TestACommitLogAndItsTablesSufficeForATakeover(t *testing.T) {
 		n := withArchived(t)
 		n.commit(12)
 		n.lose("consumequeue index checkpoint rocketd.queues rocketd.mark archive.catalog archive.identity archive.local")
-		n.restart()
-		n.produce(1)
+		require.ErrorContains(t, n.runBriefly(), "takeover --force")
+		require.ErrorContains(t, n.repair(false), "takeover --force")
 		n.takeOver(false)
+		n.restart()
 		require.EqualValues(t, 12, n.committed())
 		n.requireOwner()
 	})
@@ -293,6 +298,7 @@ func TestARebuildDoesNotRestoreADeletedTopic(t *testing.T) {
 		n.must(protocol.DeleteTopicInBroker, "topic=T", "")
 		n.pass(time.Minute)
 		n.lose("consumequeue config/topics.json config/topics.json.bak archive.catalog archive.identity")
+		n.takeOver(false)
 		n.restart()
 		require.Empty(t, n.broker.Store().Queues("T"))
 	})

@@ -29,6 +29,8 @@ type storeArchive struct {
 	root     string // of the store
 	location string
 	bucket   archive.Bucket // its name is empty for a directory
+	// configured is the location that archiveUrl names, or "". For a copy of the store, location can differ.
+	configured string
 	// elsewhere means that the store has used an archiveUrl that the configuration lacks.
 	elsewhere bool
 }
@@ -39,6 +41,9 @@ func archiveOf(cfg broker.Config) (a storeArchive) {
 	}
 	a.root = cfg.StorePathRootDir
 	a.location, a.bucket = cfg.ArchivePlace()
+	if cfg.ArchiveURL != "" {
+		a.configured = a.location
+	}
 	a.elsewhere = cfg.ArchiveURL == "" && !pathExists(a.location) && archive.MayHaveObjects(vfs.OS, a.root)
 	return a
 }
@@ -80,6 +85,10 @@ func (a storeArchive) openOwn() (archive.Objects, error) {
 		return nil, errArchiveElsewhere
 	}
 	return a.open()
+}
+
+func (a storeArchive) source() archive.Source {
+	return archive.Source{Location: a.configured, Endpoint: a.bucket.Endpoint, Explicit: a.configured != "", Open: a.openOwn}
 }
 
 func (a storeArchive) list(ctx context.Context) (archive.Objects, []archive.Stored, error) {

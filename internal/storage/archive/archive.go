@@ -249,6 +249,7 @@ func (a *Archive) Run(ctx context.Context) error {
 			return nil
 		default:
 		}
+		a.saveLocalState()
 		a.onLogPartition.Store(!a.shared() && a.log.SharesPartition(a.cfg.Dir))
 		_ = a.fs.Remove(a.spool) // a crash may have left it
 		a.finishRound(ctx, a.begin(ctx))

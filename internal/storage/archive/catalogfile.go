@@ -12,7 +12,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math"
 	"path"
 	"slices"
 	"sync"
@@ -133,8 +132,7 @@ func (l *catalogLog) writeUnwritten() error {
 	return nil
 }
 
-// flush retries the failed appends, and returns the size of the file with all entries. If some were dropped, no file reaches
-// that size.
+// flush retries the failed appends, and returns the size of the file with all entries.
 func (l *catalogLog) flush() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,7 +140,7 @@ func (l *catalogLog) flush() int64 {
 		_ = l.writeUnwritten() // the first failure was logged
 	}
 	if l.dropped {
-		return math.MaxInt64
+		return incompleteSize
 	}
 	return l.size + int64(len(l.unwritten))
 }
@@ -213,6 +211,9 @@ func (a *Archive) loadCatalog(ctx context.Context) {
 	}
 	a.catalog.remove(slices.DeleteFunc(a.catalog.all(0), func(o *object) bool { return !removed[o.name] }))
 	a.catalog.update(func() { a.catalog.loaded = true })
+	if ctx.Err() == nil {
+		a.noteDamagedCatalog()
+	}
 }
 
 func (c *catalog) setVerified(name objectName) {
@@ -226,6 +227,7 @@ func (c *catalog) setVerified(name objectName) {
 func (a *Archive) save(entries ...entry) {
 	if len(entries) > 0 {
 		a.logSaveError(a.file.append(entries))
+		a.noteCatalogSize()
 	}
 }
 
@@ -309,4 +311,5 @@ func (a *Archive) compactCatalog(left int) {
 		}
 		return a.listing.removed[e.name]
 	}))
+	a.noteCatalogSize()
 }

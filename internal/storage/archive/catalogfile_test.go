@@ -25,3 +25,14 @@ func TestACatalogThatDropsFailedAppendsCountsAsDamaged(t *testing.T) {
 	require.NoError(t, a.file.append(entries))
 	require.False(t, a.catalogIsIntact())
 }
+
+func TestTheFirstEntryOfACatalogIsRecordedBeforeTheRoundEnds(t *testing.T) {
+	disk := vfs.NewMem()
+	a := offline(disk, "/", catalogFile)
+	a.inUse.Store(true)
+	a.local.setCatalogBytes(0)
+	a.saveLocalState()
+	a.save(entry{kind: entryAdded})
+	require.NoError(t, disk.Remove(a.file.name))
+	require.True(t, offlineWithState(disk, "/").catalogIsLost())
+}

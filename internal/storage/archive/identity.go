@@ -37,6 +37,8 @@ type identity struct {
 	Home  string `json:"home,omitempty"`  // the Broker's address and store directory
 	Inode string `json:"inode,omitempty"` // of the file lock
 	Copy  bool   `json:"copy,omitempty"`
+	// CopiedAt is the epoch of the newest manifest when the store became a copy. Owned replaces it.
+	CopiedAt epoch `json:"copiedAt,omitempty"`
 	// MovedFrom is the former Home if only that has changed. The store may be a volume snapshot, so it only adds objects.
 	MovedFrom string `json:"movedFrom,omitempty"`
 	// Slave says that the store has followed a master from this Home, and has written no manifest as master since.
@@ -58,14 +60,15 @@ func (id *identity) knows(e epoch) bool { return slices.Contains(id.allEpochs(),
 
 func (id *identity) newest() epoch { return slices.Max(append(id.allEpochs(), "")) }
 
-func (id *identity) newestOwned() epoch {
-	return slices.Max(slices.AppendSeq([]epoch{""}, maps.Values(id.Owned)))
+// newestManifest returns the epoch that this store's archive is known to have reached, or "".
+func (id *identity) newestManifest() epoch {
+	return slices.Max(slices.AppendSeq([]epoch{id.CopiedAt}, maps.Values(id.Owned)))
 }
 
 // join adds epochs of a store, and forgets those of any other.
 func (id *identity) join(store string, epochs ...epoch) {
 	if id.Store != store {
-		id.Store, id.Epochs, id.Owned = store, nil, nil
+		id.Store, id.Epochs, id.Owned, id.CopiedAt = store, nil, nil, ""
 	}
 	all := slices.Concat(id.Epochs, epochs)
 	slices.Sort(all)
@@ -77,10 +80,13 @@ func (id *identity) own(location string, e epoch) {
 	owned := map[string]epoch{}
 	maps.Copy(owned, id.Owned)
 	owned[location] = e
-	id.Owned = owned
+	id.Owned, id.CopiedAt = owned, ""
 }
 
-func (id *identity) markAsCopy() { id.Copy, id.Epochs, id.Owned = true, nil, nil }
+func (id *identity) markAsCopy() {
+	id.CopiedAt = id.newestManifest()
+	id.Copy, id.Epochs, id.Owned = true, nil, nil
+}
 
 // move records a start with another address or directory.
 func (id *identity) move(home, inode string) {

@@ -137,7 +137,6 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	if err := a.checkFirstListing(ctx, head, files, objects); err != nil {
 		return err
 	}
-	settled = settled && a.identity.get().Complete
 	bounds := a.log.Bounds()
 	if err := a.compareWithLog(from, objects, bounds); err != nil {
 		return err
@@ -149,6 +148,10 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	if err != nil {
 		return err
 	}
+	if err := a.checkClaimRebuildsCatalog(ctx, &c, bounds.Start); err != nil {
+		return err
+	}
+	settled = settled && a.identity.get().Complete
 	unseen := a.unseen(c.history.before(min(c.trustedEnd, bounds.Start)))
 	if from > 0 && (!c.current || a.owner.takeover != nil || len(unseen.before(from)) > 0) {
 		return errNeedsAllObjects
@@ -183,6 +186,7 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 		}
 		k.abandoned, k.foreign = max(k.abandoned, abandoned), max(k.foreign, foreigners)
 	})
+	a.noteCatalogSize()
 	a.listing.at, a.listing.from, a.listing.settled = now, min(bounds.Start, a.catalog.unknownFrom), settled
 	if from == 0 {
 		a.listing.fullAt = now
@@ -292,6 +296,9 @@ func (a *Archive) checkKnown(known []*object, objects []*listed, bounds Bounds) 
 	return nil
 }
 
+// endsWith reports whether a result of Log.Head is the object's newest record.
+func (n objectName) endsWith(head []byte) bool { return head != nil && checksum(head) == n.recordCRC }
+
 func (a *Archive) originOf(name objectName, bounds Bounds) (origin, error) {
 	if name.lastPhy < bounds.Start {
 		return older, nil
@@ -300,7 +307,7 @@ func (a *Archive) originOf(name objectName, bounds Bounds) (origin, error) {
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("failed to compare %s with the commit log: %w", name, err)
-	case head != nil && checksum(head) == name.recordCRC:
+	case name.endsWith(head):
 		return verified, nil
 	case head == nil && name.lastPhy < a.log.Bounds().Start:
 		return older, nil

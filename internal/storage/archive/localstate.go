@@ -7,6 +7,7 @@ package archive
 
 import (
 	"fmt"
+	"math"
 	"path"
 	"slices"
 	"sync"
@@ -19,6 +20,8 @@ const (
 	localFile   = "archive.local" // in the store's root directory
 	localFormat = "version 1\nlocation %q\nlost %d\nlostAt %d\ncatalog %d\n"
 	unknownSize = -1
+	// incompleteSize is the size of a catalog that lacks entries. No file reaches it.
+	incompleteSize = math.MaxInt64
 	// lossTTL is how long lost messages are reported after the last one.
 	lossTTL = 7 * 24 * time.Hour
 )
@@ -37,7 +40,8 @@ func (v localValues) recentlyLost(nowMs int64) int64 {
 }
 
 type localState struct {
-	saved localValues // only Open and Tick use it
+	saving sync.Mutex
+	saved  localValues
 
 	mu     sync.Mutex
 	values localValues
@@ -77,6 +81,8 @@ func (a *Archive) loadLocalState() {
 
 // saveLocalState writes the file if it has changed. After a failure, as on a full disk, the next call tries again.
 func (a *Archive) saveLocalState() {
+	a.local.saving.Lock()
+	defer a.local.saving.Unlock()
 	v := a.local.get()
 	if v == a.local.saved {
 		return

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// lostcatalog.go: detects a wrong archive after the loss of the catalog, which would otherwise report its objects as missing.
+// lostcatalog.go: decides whether the catalog is lost, and whether an archive can replace it. With the wrong archive, or with a
+// part of the right one, consumers would skip messages.
 
 package archive
 
@@ -30,7 +31,7 @@ func (a *Archive) mayHaveObjects() bool {
 // hadObjects does not depend on the catalog.
 func (a *Archive) hadObjects() bool {
 	id := a.identity.get()
-	return len(id.Owned) > 0 || (id.Copy && id.Store != "") || a.local.get().catalogBytes > 0
+	return id.newestManifest() != "" || (id.Copy && id.Store != "") || a.local.get().catalogBytes > 0
 }
 
 // catalogIsIntact reports whether the valid entries reach the size in archive.local, or else the end of the file. Only the
@@ -43,28 +44,77 @@ func (a *Archive) catalogIsIntact() bool {
 	return err == nil && info.Size > 0 && info.Size == a.file.size
 }
 
-// noteCatalogSize records the size of the catalog's file, once a listing has completed it.
-func (a *Archive) noteCatalogSize() {
-	onlyForeign := a.catalog.hasForeign() && !a.hadObjects()
-	if a.InUse() && (a.catalog.isListed() || onlyForeign) {
-		a.local.setCatalogBytes(a.file.flush())
+// catalogIsLost reports whether the catalog may lack objects that this store has had.
+func (a *Archive) catalogIsLost() bool {
+	return !a.catalog.isListed() && a.hadObjects() && !a.catalogIsIntact()
+}
+
+// noteDamagedCatalog remembers invalid entries that archive.local does not account for, because the next append removes them.
+func (a *Archive) noteDamagedCatalog() {
+	if a.local.get().catalogBytes != unknownSize {
+		return
+	}
+	if info, err := a.fs.Stat(a.file.name); err == nil && info.Size > a.file.size {
+		a.local.setCatalogBytes(incompleteSize)
 	}
 }
 
-// checkFirstListing fails if a listing of the wrong archive would replace a lost catalog. A slave can take the names of the
-// objects from its master instead, and is not in sync until it has them.
+// beginRebuild makes the catalog count as damaged until a listing has completed it.
+func (a *Archive) beginRebuild() {
+	a.local.setCatalogBytes(incompleteSize)
+	a.saveLocalState()
+}
+
+// noteCatalogSize records the size of the catalog's file, unless that may lack entries.
+func (a *Archive) noteCatalogSize() {
+	previous := a.local.get().catalogBytes
+	if !a.InUse() || (previous != 0 && !a.catalog.isListed()) {
+		return
+	}
+	size := a.file.flush()
+	a.local.setCatalogBytes(size)
+	if previous == 0 || size < previous { // a start would take a missing file for intact, or this one for damaged
+		a.saveLocalState()
+	}
+}
+
+// checkFirstListing fails if a listing of the wrong archive would replace a lost catalog.
 func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files metaFiles, objects []*listed) error {
+	if !a.catalogIsLost() {
+		return nil
+	}
+	request, err := a.readTakeover(head)
+	if err != nil {
+		return err
+	}
+	newest, _ := parseMetaName(files.newestManifest())
+	source := rebuildSource{head: head, epoch: newest.epoch, history: historyOf(head, objects), request: request}
+	if err := a.checkCanRebuildFrom(source, a.log.Bounds().Start, a.log.Head); err != nil {
+		return a.rebuildFromMaster(ctx, err)
+	}
+	return nil
+}
+
+// checkClaimRebuildsCatalog fails if a claim would leave out objects that a lost catalog may have had.
+func (a *Archive) checkClaimRebuildsCatalog(ctx context.Context, c *claim, logStart int64) error {
 	if a.catalog.isListed() || a.catalogIsIntact() {
 		return nil
 	}
-	if name, ok := parseMetaName(files.newestManifest()); ok && head == nil && name.epoch >= a.identity.get().newestOwned() {
-		return nil // a slave of Apache RocketMQ or 0.2.0 does not read its manifest
+	lacking := a.unseen(c.history.before(logStart))
+	trusted := lacking.before(c.trustedEnd)
+	if len(trusted) < len(lacking) && a.hadObjects() {
+		return a.rebuildFromMaster(ctx, errUnproven)
 	}
-	err := a.checkCanRebuildFrom(head, objects)
-	if err == nil {
-		return nil
+	if len(trusted) > 0 {
+		a.beginRebuild()
 	}
-	err = fmt.Errorf("%s is missing or damaged, and cannot be rebuilt from %s: %w", a.file.name, a.cfg.Location, err)
+	return nil
+}
+
+// rebuildFromMaster lets a slave take the names of the objects from its master. It is not in sync until it has them. cause is
+// why the archive cannot replace the catalog.
+func (a *Archive) rebuildFromMaster(ctx context.Context, cause error) error {
+	err := fmt.Errorf("%s is missing or damaged, and cannot be rebuilt from %s: %w", a.file.name, a.cfg.Location, cause)
 	if a.deps.IsMaster() {
 		return err
 	}
@@ -76,34 +126,52 @@ func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files m
 	if fetchErr != nil {
 		return errors.Join(err, fetchErr)
 	}
+	a.beginRebuild()
 	a.expect(a.unseen(theirs))
 	return nil
 }
 
-// checkCanRebuildFrom fails if an archive cannot be the one that has this store's objects, unless an operator has given them up.
-func (a *Archive) checkCanRebuildFrom(head *manifest, objects []*listed) error {
-	const advice = "pass broker.conf with -c, and check archiveUrl and its disk"
-	if !a.hadObjects() {
+const locationAdvice = "pass broker.conf with -c, and check archiveUrl and its disk"
+
+var errUnproven = errors.New("nothing shows that all of the archive's objects are this store's; " + locationAdvice +
+	"; if they are right, run rocketd archive takeover --force on a master that is to own the archive, restore a copy again, " +
+	"or start a slave with an empty store")
+
+// rebuildSource is an archive that may replace a lost catalog.
+type rebuildSource struct {
+	head    *manifest // nil if there is none; a slave of Apache RocketMQ or 0.2.0 may not read it
+	epoch   epoch     // of the newest manifest
+	history nameSet
+	request *takeover // nil if there is none
+}
+
+// checkCanRebuildFrom requires proof that an archive has this store's objects, unless an operator has given them up. logHead is
+// Log.Head.
+func (a *Archive) checkCanRebuildFrom(s rebuildSource, logStart int64, logHead func(int64) ([]byte, error)) error {
+	id, older := a.identity.get(), s.history.before(logStart)
+	switch {
+	case s.head != nil && id.Store != "" && s.head.Store != id.Store:
+		return errors.New("the archive is another store's; " + locationAdvice)
+	case s.request != nil && s.request.DropMissing:
+		return nil
+	case !a.hadObjects() && len(older) == 0: // the store's first archive
+		return nil
+	case s.epoch < id.newestManifest() || (s.epoch == "" && len(s.history) == 0):
+		remedy := "run rocketd archive takeover --force --drop-missing on the master"
+		if a.replica.legacyMaster.Load() {
+			remedy = fmt.Sprintf("stop this slave, and delete %s, %s and %s", catalogFile, identityName, localFile)
+		}
+		return fmt.Errorf("the archive is empty or lacks this store's newest manifest; %s; if the missing files are lost, %s", locationAdvice, remedy)
+	case a.hadObjects() && a.previousLocation() != "":
+		return fmt.Errorf("the store's archive was last in %s; %s; if all objects were moved, stop the Broker and delete %s",
+			a.previousLocation(), locationAdvice, localFile)
+	case id.newestManifest() != "" || !a.cfg.Explicit || s.request != nil || logStart == 0:
 		return nil
 	}
-	id := a.identity.get()
-	var found epoch
-	if head != nil {
-		found = head.name.epoch
+	for _, name := range s.history[len(older):] {
+		if head, err := logHead(name.lastPhy); err != nil || name.endsWith(head) {
+			return err
+		}
 	}
-	identified := head != nil && id.Store != ""
-	if identified && head.Store != id.Store {
-		return errors.New("the archive is another store's; " + advice)
-	}
-	if found >= id.newestOwned() && (identified || len(historyOf(head, objects)) > 0) {
-		return nil
-	}
-	if request, err := a.readTakeover(head); err != nil || (request != nil && request.DropMissing) {
-		return err
-	}
-	remedy := "run rocketd archive takeover --force --drop-missing on the master"
-	if a.replica.legacyMaster.Load() {
-		remedy = fmt.Sprintf("stop this slave, and delete %s and %s", identityName, localFile)
-	}
-	return fmt.Errorf("the archive is empty or lacks this store's newest manifest; %s; if the missing files are lost, %s", advice, remedy)
+	return errUnproven
 }

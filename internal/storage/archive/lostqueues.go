@@ -62,6 +62,14 @@ func (c *catalog) lostQueues(before int64, end func(topic string, id int32) int6
 	return lost
 }
 
+// Source is the configured archive of a store. Its values are those of Config.
+type Source struct {
+	Location, Endpoint string
+	Explicit           bool
+	// Open is called if the catalog is missing or damaged. If it is nil, a search uses what is left of the catalog.
+	Open func() (Objects, error)
+}
+
 // QueueSearch describes a store whose archive is not running.
 type QueueSearch struct {
 	FS         vfs.FS
@@ -71,8 +79,8 @@ type QueueSearch struct {
 	LogEnd     int64
 	QueueEnd   func(topic string, id int32) int64
 	Tombstones map[string]int64
-	// Objects is called if the catalog is missing or damaged. If it is nil, the search uses what is left of the catalog.
-	Objects func() (Objects, error)
+	LogHead    func(phyOffset int64) ([]byte, error) // as Log.Head
+	Source     Source
 }
 
 // FindLostQueues searches the whole catalog. It changes neither the catalog nor the archive.
@@ -81,7 +89,7 @@ func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 	defer a.catalog.pages.close()
 	a.loadCatalog(ctx)
 	id, deleted := a.identity.get(), map[string]int64{}
-	if s.Objects != nil && !a.catalogIsIntact() {
+	if s.Source.Open != nil && !a.catalogIsIntact() {
 		contents, err := a.completeCatalog(ctx, s)
 		if err != nil {
 			return nil, cmp.Or(ctx.Err(),
@@ -104,7 +112,7 @@ func FindLostQueues(ctx context.Context, s QueueSearch) ([]LostQueue, error) {
 // completeCatalog adds the objects that precede the commit log to an offline catalog. The running archive later decides whether
 // to serve them.
 func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents, error) {
-	objects, err := s.Objects()
+	objects, err := s.Source.Open()
 	if err != nil {
 		return nil, err
 	}
@@ -112,11 +120,14 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	if err != nil {
 		return nil, err
 	}
-	if err := a.checkCanRebuildFrom(c.head, c.listed); err != nil {
-		return nil, err
-	}
 	request, err := a.readTakeover(c.head)
 	if err != nil {
+		return nil, err
+	}
+	a.cfg.Location, a.cfg.Endpoint, a.cfg.Explicit = s.Source.Location, s.Source.Endpoint, s.Source.Explicit
+	newest, _ := parseMetaName(c.head.file())
+	source := rebuildSource{head: c.head, epoch: newest.epoch, history: c.history, request: request}
+	if err := a.checkCanRebuildFrom(source, s.Before, s.LogHead); err != nil {
 		return nil, err
 	}
 	var unreadable error // such an object may have the end of a queue
@@ -135,8 +146,13 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	return c, cmp.Or(err, unreadable)
 }
 
-// Objects returns the storage of the objects.
-func (a *Archive) Objects() Objects { return a.objects }
+// Source returns the configured archive. Its Open calls onOpen first.
+func (a *Archive) Source(onOpen func()) Source {
+	return Source{Location: a.cfg.Location, Endpoint: a.cfg.Endpoint, Explicit: a.cfg.Explicit, Open: func() (Objects, error) {
+		onOpen()
+		return a.objects, nil
+	}}
+}
 
 // SetDeletedQueues records that lost queues were deleted without a tombstone. Save makes that durable.
 func (a *Archive) SetDeletedQueues(lost []LostQueue) {

@@ -133,7 +133,7 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	}
 	if a.owner.takeover != nil {
 		c.owner = true
-		c.current = c.current || (c.proven < 0 && a.catalog.isEmpty())
+		c.current = c.current || (c.proven < 0 && a.catalog.isEmpty()) || a.catalogIsLost()
 	}
 	c.trustedEnd = c.proven + 1
 	if c.current {

@@ -7,6 +7,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -15,20 +16,21 @@ import (
 
 	"rocketd/broker/meta"
 	"rocketd/internal/storage/archive"
+	"rocketd/protocol/message"
 	"rocketd/store"
 	"rocketd/table"
 )
 
 // RepairQueues returns the step of a repair that restores lost queues. It must precede meta.RepairTables, which lowers consumer
 // offsets to the ends of the queues.
-func RepairQueues(ctx context.Context, objects func() (archive.Objects, error), withDeleted bool) func(store.RepairDir) error {
+func RepairQueues(ctx context.Context, source archive.Source, withDeleted bool) func(store.RepairDir) error {
 	return func(dir store.RepairDir) error {
 		dir.AfterRecovery(func(s *store.Store) error {
 			clock := clockwork.NewRealClock()
 			topics := meta.NewTopics(&table.File{Path: path.Join(dir.Root, "config", kindTopics+".json"), FS: dir.FS, Clock: clock})
 			_ = topics.Load() // an unreadable file counts as lost, and the check after the repair reports it
 			all, _ := topics.All()
-			queues := Queues{Store: s, Root: dir.Root, Clock: clock, Topics: topics, TopicsLost: len(all) == 0, Objects: objects, WithDeleted: withDeleted}
+			queues := Queues{Store: s, Root: dir.Root, Clock: clock, Topics: topics, TopicsLost: len(all) == 0, Source: source, WithDeleted: withDeleted}
 			restored, err := queues.Restore(ctx)
 			if err != nil {
 				return err
@@ -49,9 +51,9 @@ type Queues struct {
 	Root        string
 	Clock       clockwork.Clock
 	Topics      *meta.Topics
-	TopicsLost  bool                            // Topics may lack topics that were never deleted
-	Objects     func() (archive.Objects, error) // opens the archive if the catalog is not intact; it may be nil
-	WithDeleted bool                            // also restore the queues that were deleted without a tombstone
+	TopicsLost  bool // Topics may lack topics that were never deleted
+	Source      archive.Source
+	WithDeleted bool // also restore the queues that were deleted without a tombstone
 }
 
 // Lost returns the queues whose archived messages before a commit log offset are not served.
@@ -60,13 +62,23 @@ func (r Queues) Lost(ctx context.Context, before int64) ([]archive.LostQueue, er
 		return nil, nil
 	}
 	return archive.FindLostQueues(ctx, archive.QueueSearch{
-		FS: r.Store.Files(), Root: r.Root, Before: before, LogEnd: r.Store.Marks().Appended, Tombstones: r.Topics.Removed(), Objects: r.Objects,
-		NowMs: r.Clock.Now().UnixMilli(),
+		FS: r.Store.Files(), Root: r.Root, Before: before, LogEnd: r.Store.Marks().Appended, Tombstones: r.Topics.Removed(), Source: r.Source,
+		NowMs: r.Clock.Now().UnixMilli(), LogHead: r.logHead,
 		QueueEnd: func(topic string, id int32) int64 {
 			_, end, _ := r.Store.QueueRangeWithUnconfirmed(topic, id)
 			return end
 		},
 	})
+}
+
+func (r Queues) logHead(phyOffset int64) ([]byte, error) {
+	record, err := r.Store.Record(phyOffset)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return record[:message.PeekBytes], nil
 }
 
 // candidates returns the lost queues, without those that Java has just deleted.
