@@ -232,20 +232,49 @@ func (o *outsider) checkQueueEndsWithoutCatalog(report restore.Report) error {
 	}
 	o.fault.result.Paths["archive-lost-catalog"]++
 	damaged.run(func(s *store.Store) error {
-		for _, t := range report.Topics {
-			all := archive.Selection{Topic: t.Name, ToMs: math.MaxInt64}
-			_, err := o.contents.Export(context.Background(), all, func(int, int) {}, func(record []byte) error {
-				if _, end, _ := s.QueueRange(t.Name, message.RecordQueueID(record)); end <= message.RecordQueueOffset(record) {
-					return fmt.Errorf("a queue of %s ends at %d, before its archived messages", t.Name, end)
-				}
-				return nil
-			})
-			if err != nil {
-				return err
+		return o.eachRecord(report, func(topic string, record []byte) error {
+			if _, end, _ := s.QueueRange(topic, message.RecordQueueID(record)); end <= message.RecordQueueOffset(record) {
+				return fmt.Errorf("a queue of %s ends at %d, before its archived messages", topic, end)
 			}
-		}
-		return nil
+			return nil
+		})
 	})
+	return nil
+}
+
+// checkReadsWithDamagedCatalog starts a copy of a restored store whose catalog has lost its last entry. A read of an archived
+// message may be unavailable, but must not report that the message does not exist.
+func (o *outsider) checkReadsWithDamagedCatalog(report restore.Report) error {
+	damaged, name := *o, path.Join(storeDir, "archive.catalog")
+	damaged.files = o.files.Clone()
+	catalog, err := vfs.ReadFile(damaged.files, name)
+	if err != nil || len(catalog) == 0 {
+		return err
+	}
+	if err := vfs.WriteFile(damaged.files, name, catalog[:len(catalog)-1]); err != nil {
+		return err
+	}
+	o.fault.result.Paths["archive-damaged-catalog"]++
+	damaged.run(func(s *store.Store) error {
+		return o.eachRecord(report, func(topic string, record []byte) error {
+			if _, err := s.VerifiedRecord(message.RecordPhyOffset(record)); errors.Is(err, store.ErrNotFound) && strings.HasPrefix(topic, "archive") {
+				return fmt.Errorf("a damaged catalog hides offset %d of %s", message.RecordQueueOffset(record), topic)
+			}
+			return nil
+		})
+	})
+	return nil
+}
+
+// eachRecord visits the archived records of the restored topics.
+func (o *outsider) eachRecord(report restore.Report, visit func(topic string, record []byte) error) error {
+	for _, t := range report.Topics {
+		all := archive.Selection{Topic: t.Name, ToMs: math.MaxInt64}
+		_, err := o.contents.Export(context.Background(), all, func(int, int) {}, func(record []byte) error { return visit(t.Name, record) })
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -266,7 +295,7 @@ func (o *outsider) restoreArchive() {
 		report, err = restore.FromArchive(ctx, o.contents, restore.Options{Config: o.cfg.Config, Deps: deps, DropMissing: true, Progress: noProgress})
 	})
 	if err == nil && o.fault.plan.Seed%2 == 1 {
-		err = o.checkQueueEndsWithoutCatalog(report)
+		err = errors.Join(o.checkQueueEndsWithoutCatalog(report), o.checkReadsWithDamagedCatalog(report))
 	}
 	if err == nil && o.fault.plan.Seed%2 == 0 { // the start must then take the ends of the queues from the catalog
 		err = vfs.RemoveAll(o.files, path.Join(storeDir, "consumequeue"))
