@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// lostcatalog_test.go: a store that has lost the catalog of its archive, and is configured with the wrong location.
+// lostcatalog_test.go: a store that has lost the catalog of its archive, or a part of it.
 
 package retentiontest
 
 import (
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -50,7 +52,7 @@ func TestAStoreWithoutCatalogDoesNotAcceptAWrongArchive(t *testing.T) {
 					n.lose("consumequeue")
 					n.bucket, n.cfg = own, cfg
 					if files == "archive.catalog archive.identity" {
-						n.takeOver(false)
+						n.forceTakeover()
 					}
 					n.restart()
 					require.EqualValues(t, 12, n.committed())
@@ -69,7 +71,7 @@ func TestAStoreWithoutCatalogGivesUpItsArchiveOnRequest(t *testing.T) {
 				n := withArchived(t)
 				n.lose(files)
 				n.bucket, n.bodies = newNode(t).bucket, nil
-				n.takeOver(false)
+				n.forceTakeover()
 				_ = n.runBriefly() // it fails without the queues
 				require.Zero(t, n.bucket.changes.Load())
 				n.takeOver(true)
@@ -99,5 +101,103 @@ func TestAStoreWithoutCatalogDoesNotAcceptItsFormerLocation(t *testing.T) {
 		n.restart()
 		n.pass(time.Minute)
 		n.requireUnavailable(20)
+	})
+}
+
+func (n *node) catalogSize() int64 {
+	info, err := n.disk.Stat(catalogPath)
+	require.NoError(n.t, err)
+	return info.Size
+}
+
+func TestAFailedAppendOf020NeedsNoTakeover(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.asOf020()
+		n.lose("archive.local")
+		require.NoError(t, n.disk.WriteFileAt(catalogPath, make([]byte, 20), n.catalogSize()))
+		n.restart()
+		n.requireOwner()
+	})
+}
+
+func TestACopyWithoutCatalogDoesNotAdoptTheOwnersLaterObjects(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		drill := n.copied()
+		require.NoError(t, archive.MarkAsCopy(drill.disk, "/store"))
+		n.restart()
+		n.requireOwner()
+		n.stop()
+		drill.restart()
+		for drill.logStart() < n.phyOffsets[len(n.phyOffsets)-1] {
+			drill.roll()
+			drill.expireLog()
+		}
+		drill.lose("archive.catalog")
+		drill.takeOver(false)
+		drill.restart()
+		drill.requireUnavailable(12)
+		require.Contains(t, drill.report().Archive.Error, "restore a copy again")
+		require.Zero(t, drill.bucket.changes.Load())
+	})
+}
+
+func TestObjectsThatTheManifestLacksAreNotSkipped(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"", "archive.catalog", "archive.catalog consumequeue"} {
+		t.Run("without "+lost, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := newNode(t)
+				n.archiveTo(savedArchive{}, 12)
+				n.restart()
+				n.disk.SetFault(func(op vfs.Op) error {
+					isState := lost == "" && strings.HasPrefix(op.Name, "/store/archive.")
+					if op.Changes() && (isState || strings.Contains(op.Name, "meta-")) {
+						return syscall.ENOSPC
+					}
+					return nil
+				})
+				n.produce(20)
+				n.commit(31)
+				n.roll()
+				n.pass(2 * time.Hour)
+				n.pass(2 * time.Minute)
+				n.lose(lost)
+				n.disk.SetFault(nil)
+				if err := n.runFor(time.Second); err == nil {
+					n.restart()
+					n.requireNoSkip()
+				}
+				if lost != "" {
+					n.bucket.Objects = archive.NewDirectory(n.disk, "/store/archive")
+					n.forceTakeover()
+				}
+				n.restart()
+				n.requireOwner()
+			})
+		})
+	}
+}
+
+func TestADamagedCatalogDoesNotShowThatATopicHasNoObjects(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := newNode(t, inBucket)
+		n.cfg.ArchiveUnconsumedTime = 100
+		n.start()
+		n.createGroup("G")
+		n.setTopic("T", "")
+		n.setTopic("Reserved", tenHours)
+		n.send("Reserved", 0, "", "before the damage")
+		n.expireLog()
+		valid := n.catalogSize()
+		n.produce(30)
+		n.commit(0)
+		n.expireLog()
+		n.stop()
+		require.NoError(t, n.disk.WriteFileAt(catalogPath, []byte("damage"), valid))
+		n.cfg.ArchiveURL, n.cfg.ArchiveUnconsumedTime = "", 0
+		n.restart()
+		n.requireUnavailable(5)
 	})
 }

@@ -137,7 +137,7 @@ func (n *node) requireRecovery(first, own savedArchive, mayFail bool) {
 	if n.bucket.changes.Load() == 0 { // only the right archive may change
 		n.use(own)
 	}
-	n.takeOver(false)
+	n.forceTakeover()
 	n.restart()
 	n.requireNoSkip()
 	require.Equal(n.t, n.bodies, bodiesOf(n.drain(0, "")))
@@ -157,7 +157,7 @@ func TestADamagedCatalogHidesNothingInTheStoresOwnDirectory(t *testing.T) {
 				n.requireNoSkip()
 				if slices.Contains(lost, "archive.identity") {
 					n.bucket.Objects = archive.NewDirectory(n.disk, "/store/archive")
-					n.takeOver(false)
+					n.forceTakeover()
 				}
 				n.requireOwner()
 			})
@@ -170,7 +170,7 @@ func TestAnInterruptedRebuildOfTheCatalogContinues(t *testing.T) {
 		n, own := newNode(t, inBucket), savedArchive{"s3://own", vfs.NewMem()}
 		n.archiveTo(own, 200) // more objects than one append has
 		n.lose("archive.catalog archive.identity archive.local")
-		n.takeOver(false)
+		n.forceTakeover()
 		n.use(own.copyTo(own.url))
 		interrupted := map[int64]*vfs.Mem{} // the first disk with each size of the catalog
 		for _, disk := range crashesDuring(n.disk, func() { require.NoError(t, n.runFor(time.Second)) }) {

@@ -53,7 +53,11 @@ func (n *node) claims() []archive.Info {
 }
 
 func (n *node) takeOver(dropMissing bool) {
-	require.NoError(n.t, n.contents().RequestTakeover(n.disk, "/store", dropMissing))
+	require.NoError(n.t, n.contents().RequestTakeover(n.disk, "/store", archive.TakeoverOptions{DropMissing: dropMissing}))
+}
+
+func (n *node) forceTakeover() {
+	require.NoError(n.t, n.contents().RequestTakeover(n.disk, "/store", archive.TakeoverOptions{Force: true}))
 }
 
 // requireOwner checks that n archives more messages, and serves all.

@@ -78,8 +78,8 @@ func (a brokerArchive) checkNotEmpty() error {
 	return nil
 }
 
-func (a brokerArchive) requestTakeover(out io.Writer, dropMissing bool) error {
-	if err := a.RequestTakeover(vfs.OS, a.cfg.StorePathRootDir, dropMissing); err != nil {
+func (a brokerArchive) requestTakeover(out io.Writer, options archive.TakeoverOptions) error {
+	if err := a.RequestTakeover(vfs.OS, a.cfg.StorePathRootDir, options); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "The Broker will take over %s when it starts as master, or within two minutes if it is the master now.\n", a.location)
@@ -134,7 +134,7 @@ func archiveRestoreCommand(file *string) *cobra.Command {
 			}
 			a.printRestored(out, report)
 			if takeOver {
-				return a.requestTakeover(out, dropMissing)
+				return a.requestTakeover(out, archive.TakeoverOptions{DropMissing: dropMissing})
 			} else if a.cfg.ArchiveURL != "" {
 				fmt.Fprintln(out, readOnlyNote)
 			}
@@ -203,7 +203,7 @@ func archiveTakeoverCommand(file *string) *cobra.Command {
 			if !related && !force {
 				return fmt.Errorf("nothing shows that the store in %s has written %s; if it has, add --force, and otherwise change archiveUrl", root, a.location)
 			}
-			return a.requestTakeover(cmd.OutOrStdout(), dropMissing)
+			return a.requestTakeover(cmd.OutOrStdout(), archive.TakeoverOptions{DropMissing: dropMissing, Force: force})
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "the store has written the archive, although its archive.identity and archive.catalog do not show it")

@@ -79,7 +79,7 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 		fmt.Fprintf(out, "Remove %s before you start the Broker.\n", cfg.StorePathBrokerIdentity)
 	}
 	if takeOver {
-		return a.requestTakeover(out, false)
+		return a.requestTakeover(out, archive.TakeoverOptions{})
 	} else if cfg.ArchiveURL != "" {
 		fmt.Fprintln(out, readOnlyNote)
 	}

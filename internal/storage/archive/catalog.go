@@ -56,6 +56,7 @@ type catalog struct {
 	version  int64 // changes with objects and expected
 
 	loaded bool // the catalog's file has been read
+	intact bool // that file had all entries
 	listed bool // a listing has succeeded since Open
 	// unknownFrom is the lowest lastPhy of the listed objects whose contents are unknown.
 	unknownFrom                    int64
@@ -176,7 +177,7 @@ func (c *catalog) remove(objects []*object) {
 func (c *catalog) has(q Queue) (spans, complete, trusted bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.queues[queueKey{q.Topic, q.ID}] != nil, c.listed && c.unknownFrom >= q.LogStart, c.loaded && (c.listed || len(c.objects) > 0)
+	return c.queues[queueKey{q.Topic, q.ID}] != nil, c.listed && c.unknownFrom >= q.LogStart, c.loaded && (c.listed || (c.intact && len(c.objects) > 0))
 }
 
 // view calls read with the spans of a queue that lie before the commit log. read must not retain them.

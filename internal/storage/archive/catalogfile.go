@@ -145,6 +145,13 @@ func (l *catalogLog) flush() int64 {
 	return l.size + int64(len(l.unwritten))
 }
 
+// lacksEntries reports whether an append has failed, and has not succeeded since.
+func (l *catalogLog) lacksEntries() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.unwritten) > 0 || l.dropped
+}
+
 // compact rewrites the file with the entries to keep, once more objects have been removed than are left.
 func (l *catalogLog) compact(left int, keep func(entry) bool) error {
 	l.mu.Lock()
@@ -210,7 +217,8 @@ func (a *Archive) loadCatalog(ctx context.Context) {
 		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to read the catalog of the archive; rebuilding it from the objects")
 	}
 	a.catalog.remove(slices.DeleteFunc(a.catalog.all(0), func(o *object) bool { return !removed[o.name] }))
-	a.catalog.update(func() { a.catalog.loaded = true })
+	intact := a.catalogIsIntact()
+	a.catalog.update(func() { a.catalog.loaded, a.catalog.intact = true, intact })
 	if ctx.Err() == nil {
 		a.noteDamagedCatalog()
 	}
@@ -225,10 +233,15 @@ func (c *catalog) setVerified(name objectName) {
 }
 
 func (a *Archive) save(entries ...entry) {
-	if len(entries) > 0 {
-		a.logSaveError(a.file.append(entries))
-		a.noteCatalogSize()
+	if len(entries) == 0 {
+		return
 	}
+	err := a.file.append(entries)
+	if vfs.Full(err) {
+		a.releaseReserve()
+	}
+	a.logSaveError(err)
+	a.noteCatalogSize()
 }
 
 func (a *Archive) logSaveError(err error) {

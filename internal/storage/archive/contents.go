@@ -143,13 +143,19 @@ func (c *Contents) BelongsTo(fsys vfs.FS, root string) (bool, error) {
 	return related || (c.IsEmpty() && !hasObjects), err
 }
 
+// TakeoverOptions are the flags of `rocketd archive takeover`.
+type TakeoverOptions struct {
+	DropMissing bool
+	Force       bool // a lost catalog had all objects that precede the commit log
+}
+
 // RequestTakeover tells the master that uses the store in root, now or later, to become the archive's owner.
-func (c *Contents) RequestTakeover(fsys vfs.FS, root string, dropMissing bool) error {
+func (c *Contents) RequestTakeover(fsys vfs.FS, root string, o TakeoverOptions) error {
 	var takeovers int64
 	if c.head != nil {
 		takeovers, _ = c.head.name.epoch.counters()
 	}
-	return writeJSON(fsys, path.Join(root, takeoverName), takeover{takeovers + 1, dropMissing})
+	return writeJSON(fsys, path.Join(root, takeoverName), takeover{Takeovers: takeovers + 1, DropMissing: o.DropMissing, Force: o.Force})
 }
 
 // MarkAsCopy keeps the store in root from owning an archive outside itself until a takeover.

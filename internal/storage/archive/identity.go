@@ -180,7 +180,11 @@ type takeover struct {
 	// Takeovers is the count in the new epoch. The request is void once the archive has reached it, as in a backup of the store.
 	Takeovers   int64 `json:"takeovers"`
 	DropMissing bool  `json:"dropMissing,omitempty"`
+	Force       bool  `json:"force,omitempty"`
 }
+
+// isForced is false for a nil request.
+func (t *takeover) isForced() bool { return t != nil && t.Force }
 
 // readTakeover returns the operator's request, or nil. It removes a void one.
 func (a *Archive) readTakeover(head *manifest) (*takeover, error) {

@@ -148,7 +148,7 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	if err != nil {
 		return err
 	}
-	if err := a.checkClaimRebuildsCatalog(ctx, &c, bounds.Start); err != nil {
+	if err := a.checkClaimRebuildsCatalog(ctx, &c, head, objects, bounds.Start); err != nil {
 		return err
 	}
 	settled = settled && a.identity.get().Complete

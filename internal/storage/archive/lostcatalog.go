@@ -96,19 +96,34 @@ func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files m
 }
 
 // checkClaimRebuildsCatalog fails if a claim would leave out objects that a lost catalog may have had.
-func (a *Archive) checkClaimRebuildsCatalog(ctx context.Context, c *claim, logStart int64) error {
+func (a *Archive) checkClaimRebuildsCatalog(ctx context.Context, c *claim, head *manifest, objects []*listed, logStart int64) error {
 	if a.catalog.isListed() || a.catalogIsIntact() {
 		return nil
 	}
-	lacking := a.unseen(c.history.before(logStart))
+	lacking, unlisted := a.unseen(c.history.before(logStart)), a.unlistedObjects(head, objects, logStart)
 	trusted := lacking.before(c.trustedEnd)
-	if len(trusted) < len(lacking) && a.hadObjects() {
+	var forced nameSet
+	if a.owner.takeover.isForced() {
+		forced = unlisted
+	}
+	if a.hadObjects() && len(trusted)+len(forced) < len(lacking)+len(unlisted) {
 		return a.rebuildFromMaster(ctx, errUnproven)
 	}
-	if len(trusted) > 0 {
+	if len(trusted)+len(forced) > 0 {
 		a.beginRebuild()
+		a.expect(forced)
 	}
 	return nil
+}
+
+// unlistedObjects returns the unknown objects from the commit log files that were deleted after a manifest was written. Only the
+// catalog shows whether they are this store's.
+func (a *Archive) unlistedObjects(head *manifest, objects []*listed, logStart int64) nameSet {
+	if head == nil {
+		return nil
+	}
+	older := historyOf(nil, objects).before(logStart)
+	return a.unseen(older[len(older.before(head.LogStart)):].without(head.objects))
 }
 
 // rebuildFromMaster lets a slave take the names of the objects from its master. It is not in sync until it has them. cause is
@@ -134,8 +149,8 @@ func (a *Archive) rebuildFromMaster(ctx context.Context, cause error) error {
 const locationAdvice = "pass broker.conf with -c, and check archiveUrl and its disk"
 
 var errUnproven = errors.New("nothing shows that all of the archive's objects are this store's; " + locationAdvice +
-	"; if they are right, run rocketd archive takeover --force on a master that is to own the archive, restore a copy again, " +
-	"or start a slave with an empty store")
+	"; if they are right, restore a copy again, start a slave with an empty store, " +
+	"or run rocketd archive takeover --force on the master that has written them")
 
 // rebuildSource is an archive that may replace a lost catalog.
 type rebuildSource struct {
@@ -163,9 +178,13 @@ func (a *Archive) checkCanRebuildFrom(s rebuildSource, logStart int64, logHead f
 		}
 		return fmt.Errorf("the archive is empty or lacks this store's newest manifest; %s; if the missing files are lost, %s", locationAdvice, remedy)
 	case a.hadObjects() && a.previousLocation() != "":
-		return fmt.Errorf("the store's archive was last in %s; %s; if all objects were moved, stop the Broker and delete %s",
-			a.previousLocation(), locationAdvice, localFile)
-	case id.newestManifest() != "" || !a.cfg.Explicit || s.request != nil || logStart == 0:
+		return fmt.Errorf("the store's archive was last in %s; %s; if all objects were moved, stop the Broker and delete %s and %s",
+			a.previousLocation(), locationAdvice, catalogFile, localFile)
+	case id.newestManifest() != "" || !a.cfg.Explicit || s.request.isForced() || logStart == 0:
+		return nil
+	}
+	// 0.2.0 leaves an invalid entry at the end of the catalog when the disk is full.
+	if known := a.catalog.names(0, logStart); len(known) > 0 && len(older) > 0 && known[len(known)-1] == older[len(older)-1] {
 		return nil
 	}
 	for _, name := range s.history[len(older):] {

@@ -133,7 +133,11 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	}
 	if a.owner.takeover != nil {
 		c.owner = true
-		c.current = c.current || (c.proven < 0 && a.catalog.isEmpty()) || a.catalogIsLost()
+		if a.catalogIsLost() { // a copy can no longer tell its objects from the owner's later ones
+			c.current = c.current || a.owner.takeover.Force
+		} else {
+			c.current = c.current || (c.proven < 0 && a.catalog.isEmpty())
+		}
 	}
 	c.trustedEnd = c.proven + 1
 	if c.current {
@@ -318,6 +322,6 @@ func (a *Archive) whyReadOnly(head *manifest, c *claim) error {
 		return fmt.Errorf("%w: this store is a copy or an outdated replica of the owner of %s%s; if it replaces the owner, run rocketd archive takeover",
 			errReadOnly, a.cfg.Location, writer)
 	}
-	return fmt.Errorf("%w: %s has the objects of another store%s; change archiveUrl, or run rocketd archive restore if that store is lost",
-		errReadOnly, a.cfg.Location, writer)
+	return fmt.Errorf("%w: %s has the objects of another store%s; change archiveUrl, or run rocketd archive restore if that store is lost; "+
+		"if this store has written them and lost its archive.* files, run rocketd archive takeover --force", errReadOnly, a.cfg.Location, writer)
 }

@@ -102,13 +102,20 @@ func (d *dueFiles) blockedFor(now time.Time) time.Duration {
 // Release reports whether the commit log file from base to end may be deleted. If not, it has the file archived.
 func (a *Archive) Release(base, end int64) bool {
 	// Without a listing, the file may be needed to tell whether an object is this store's.
-	if a.catalog.isListed() && a.hasMessages(base, end) && a.isDescribed(base, end) {
+	if a.catalog.isListed() && a.hasMessages(base, end) && a.isDescribed(base, end) && a.isRecorded(base, end) {
 		a.due.unblock()
 		return true
 	}
 	a.due.block(base, end, a.deps.Clock.Now())
 	a.wake.Notify()
 	return false
+}
+
+// isRecorded reports whether the catalog's file or the manifest names the objects of a commit log file. Otherwise only that file
+// shows after a restart that they are this store's.
+func (a *Archive) isRecorded(base, end int64) bool {
+	head := a.owner.head.Load()
+	return head == nil || !a.file.lacksEntries() || len(a.catalog.names(base, end).without(head.objects)) == 0
 }
 
 // hasMessages reports whether the archive has all that it must have of a commit log file.
@@ -158,7 +165,7 @@ func (a *Archive) Force(ctx context.Context, base, end int64, deadline time.Time
 // mustKeep reports whether a file has reserved messages that the archive lacks, or any whose objects may be unreadable.
 func (a *Archive) mustKeep(base, end int64) bool {
 	topics := a.log.Topics()
-	if len(a.needs(topics, base, end, false)) > 0 {
+	if len(a.needs(topics, base, end, false)) > 0 || !a.isRecorded(base, end) {
 		return true
 	}
 	hasObject := func(n need) bool { return !slices.Equal(a.catalog.uncovered(n.Extent, end), []Extent{n.Extent}) }

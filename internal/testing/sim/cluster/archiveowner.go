@@ -66,7 +66,7 @@ func (c *cluster) onArchiveLog(p *process, line []byte) {
 			c.await(maxDuration, func() bool {
 				contents, err := archive.ReadContents(context.Background(), c.copyOfBucket(h.group))
 				if err == nil && p.alive() {
-					c.unlocked(func() { err = contents.RequestTakeover(p.fs, storeDir, false) })
+					c.unlocked(func() { err = contents.RequestTakeover(p.fs, storeDir, archive.TakeoverOptions{}) })
 				}
 				return err == nil || !p.alive()
 			})
