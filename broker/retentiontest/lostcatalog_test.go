@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/storage/archive"
+	"rocketd/internal/testing/testkit"
 	"rocketd/vfs"
 )
 
@@ -115,8 +117,10 @@ func TestAFailedAppendOf020NeedsNoTakeover(t *testing.T) {
 		n := withArchived(t)
 		n.asOf020()
 		n.lose("archive.local")
-		require.NoError(t, n.disk.WriteFileAt(catalogPath, make([]byte, 20), n.catalogSize()))
+		valid := n.catalogSize()
+		require.NoError(t, n.disk.WriteFileAt(catalogPath, make([]byte, 20), valid))
 		n.restart()
+		require.Equal(t, valid, n.catalogSize())
 		n.requireOwner()
 	})
 }
@@ -199,5 +203,78 @@ func TestADamagedCatalogDoesNotShowThatATopicHasNoObjects(t *testing.T) {
 		n.cfg.ArchiveURL, n.cfg.ArchiveUnconsumedTime = "", 0
 		n.restart()
 		n.requireUnavailable(5)
+	})
+}
+
+func TestAStoreWithoutCatalogRejectsAnOutdatedArchiveOfItsEpoch(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n, own := newNode(t, inBucket), savedArchive{"s3://own", vfs.NewMem()}
+		n.cfg.FileReservedTime = 0
+		n.archiveTo(own, 12)
+		n.restart()
+		outdated := own.copyTo(own.url)
+		n.produce(12)
+		n.commit(23)
+		end := n.roll()
+		n.pass(time.Minute)
+		require.GreaterOrEqual(t, n.logStart(), end)
+		n.lose("archive.catalog")
+		n.requireRecovery(outdated, own, false)
+	})
+}
+
+func TestAFullDiskThatLastsUntilARestartHidesNoObjects(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"owner", "copy", "0.2.0"} {
+		t.Run(kind, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				if kind == "0.2.0" {
+					n.asOf020()
+				}
+				n.disk.SetFault(func(op vfs.Op) error {
+					if op.Kind == "write" && strings.HasPrefix(op.Name, "/store/archive.") {
+						return syscall.ENOSPC
+					}
+					return nil
+				})
+				n.restart()
+				n.produce(20)
+				n.commit(49)
+				n.expireLog()
+				n.stop()
+				n.disk.SetFault(nil)
+				if kind == "copy" {
+					require.NoError(t, archive.MarkAsCopy(n.disk, "/store"))
+					n.takeOver(false)
+				}
+				n.restart()
+				n.requireNoSkip()
+				if kind != "owner" {
+					n.forceTakeover()
+				}
+				n.requireOwner()
+			})
+		})
+	}
+}
+
+func TestAStoreThatStartsANewArchiveByMistakeWarnsAndCanReturn(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n, logs := withArchived(t), new(testkit.LogBuffer)
+		n.lose("archive.catalog archive.identity archive.local")
+		own, cfg := n.bucket, n.cfg
+		n.deps.Log = zerolog.New(logs)
+		n.use(savedArchive{"s3://mistyped", vfs.NewMem()})
+		n.restart()
+		require.Contains(t, logs.String(), "starting a new archive")
+		n.produce(12)
+		n.pass(time.Minute)
+		require.NotEmpty(t, n.objects())
+		n.stop()
+		n.bucket, n.cfg = own, cfg
+		n.forceTakeover()
+		n.restart()
+		n.requireOwner()
 	})
 }

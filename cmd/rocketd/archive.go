@@ -206,7 +206,7 @@ func archiveTakeoverCommand(file *string) *cobra.Command {
 			return a.requestTakeover(cmd.OutOrStdout(), archive.TakeoverOptions{DropMissing: dropMissing, Force: force})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "the store has written the archive, although its archive.identity and archive.catalog do not show it")
+	cmd.Flags().BoolVar(&force, "force", false, "the store has written all objects before its commit log, although its archive.* files do not show it")
 	cmd.Flags().BoolVar(&dropMissing, "drop-missing", false, "also give up the objects that are missing; consumers skip their messages")
 	return cmd
 }

@@ -94,7 +94,7 @@ func (c *Contents) BuildCatalog(ctx context.Context, fsys vfs.FS, root string, p
 func (c *Contents) Attach(fsys vfs.FS, root string) error {
 	id := identity{Version: identityVersion, Copy: true, Complete: true, Deleted: c.Deleted}
 	if c.head != nil {
-		id.Store, id.CopiedAt = c.head.Store, c.head.name.epoch
+		id.Store, id.Manifest = c.head.Store, c.head.file()
 	}
 	if err := writeJSON(fsys, path.Join(root, identityName), id); err != nil {
 		return err

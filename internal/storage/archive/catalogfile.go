@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// catalogfile.go: archive.catalog, the journal of the catalog. It saves a start from reading the index of every object. The
-// manifest and a listing restore any entry that it lacks, so a failed write is only logged and retried.
+// catalogfile.go: archive.catalog, the journal of the catalog. It saves a start from reading the index of every object. A failed
+// write is logged and retried; lostcatalog.go handles the entries that the file still lacks at a start.
 
 package archive
 
@@ -145,6 +145,18 @@ func (l *catalogLog) flush() int64 {
 	return l.size + int64(len(l.unwritten))
 }
 
+// isZeroAt is false if the byte cannot be read.
+func (l *catalogLog) isZeroAt(offset int64) bool {
+	f, err := l.fs.Open(l.name, vfs.ReadOnly)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // the file was only read
+	var b [1]byte
+	n, _ := f.ReadAt(b[:], offset)
+	return n == 1 && b[0] == 0
+}
+
 // lacksEntries reports whether an append has failed, and has not succeeded since.
 func (l *catalogLog) lacksEntries() bool {
 	l.mu.Lock()
@@ -217,11 +229,11 @@ func (a *Archive) loadCatalog(ctx context.Context) {
 		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to read the catalog of the archive; rebuilding it from the objects")
 	}
 	a.catalog.remove(slices.DeleteFunc(a.catalog.all(0), func(o *object) bool { return !removed[o.name] }))
-	intact := a.catalogIsIntact()
-	a.catalog.update(func() { a.catalog.loaded, a.catalog.intact = true, intact })
 	if ctx.Err() == nil {
 		a.noteDamagedCatalog()
 	}
+	intact := a.catalogIsIntact()
+	a.catalog.update(func() { a.catalog.loaded, a.catalog.intact = true, intact })
 }
 
 func (c *catalog) setVerified(name objectName) {
@@ -246,7 +258,7 @@ func (a *Archive) save(entries ...entry) {
 
 func (a *Archive) logSaveError(err error) {
 	if err != nil {
-		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to write the catalog of the archive; the next start rebuilds it from the objects")
+		a.deps.Log.Warn().Err(err).Str("file", a.file.name).Msg("failed to write the catalog of the archive; retrying")
 	}
 }
 

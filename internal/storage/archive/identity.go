@@ -32,13 +32,13 @@ type identity struct {
 	Store   string           `json:"store,omitempty"`  // the same on all replicas; empty until the first manifest
 	Epochs  []epoch          `json:"epochs,omitempty"` // of this replica group's masters, oldest first
 	Owned   map[string]epoch `json:"owned,omitempty"`  // the epoch of this group's newest manifest in each location
+	// Manifest is the file of the last manifest that this replica has written or accepted. A copy keeps it.
+	Manifest string `json:"manifest,omitempty"`
 
 	// A store is a copy if both of these differ. One alone can change with the file system or the container.
 	Home  string `json:"home,omitempty"`  // the Broker's address and store directory
 	Inode string `json:"inode,omitempty"` // of the file lock
 	Copy  bool   `json:"copy,omitempty"`
-	// CopiedAt is the epoch of the newest manifest when the store became a copy. Owned replaces it.
-	CopiedAt epoch `json:"copiedAt,omitempty"`
 	// MovedFrom is the former Home if only that has changed. The store may be a volume snapshot, so it only adds objects.
 	MovedFrom string `json:"movedFrom,omitempty"`
 	// Slave says that the store has followed a master from this Home, and has written no manifest as master since.
@@ -60,15 +60,20 @@ func (id *identity) knows(e epoch) bool { return slices.Contains(id.allEpochs(),
 
 func (id *identity) newest() epoch { return slices.Max(append(id.allEpochs(), "")) }
 
-// newestManifest returns the epoch that this store's archive is known to have reached, or "".
-func (id *identity) newestManifest() epoch {
-	return slices.Max(slices.AppendSeq([]epoch{id.CopiedAt}, maps.Values(id.Owned)))
+func (id *identity) newestOwned() epoch {
+	return slices.Max(slices.AppendSeq([]epoch{""}, maps.Values(id.Owned)))
+}
+
+// hasManifestAfter reports whether this store has had a newer manifest than file. Any is newer than "".
+func (id *identity) hasManifestAfter(file string) bool {
+	name, _ := parseMetaName(file)
+	return id.Manifest > file || id.newestOwned() > name.epoch
 }
 
 // join adds epochs of a store, and forgets those of any other.
 func (id *identity) join(store string, epochs ...epoch) {
 	if id.Store != store {
-		id.Store, id.Epochs, id.Owned, id.CopiedAt = store, nil, nil, ""
+		id.Store, id.Epochs, id.Owned, id.Manifest = store, nil, nil, ""
 	}
 	all := slices.Concat(id.Epochs, epochs)
 	slices.Sort(all)
@@ -80,13 +85,10 @@ func (id *identity) own(location string, e epoch) {
 	owned := map[string]epoch{}
 	maps.Copy(owned, id.Owned)
 	owned[location] = e
-	id.Owned, id.CopiedAt = owned, ""
+	id.Owned = owned
 }
 
-func (id *identity) markAsCopy() {
-	id.CopiedAt = id.newestManifest()
-	id.Copy, id.Epochs, id.Owned = true, nil, nil
-}
+func (id *identity) markAsCopy() { id.Copy, id.Epochs, id.Owned = true, nil, nil }
 
 // move records a start with another address or directory.
 func (id *identity) move(home, inode string) {

@@ -31,7 +31,7 @@ func (a *Archive) mayHaveObjects() bool {
 // hadObjects does not depend on the catalog.
 func (a *Archive) hadObjects() bool {
 	id := a.identity.get()
-	return id.newestManifest() != "" || (id.Copy && id.Store != "") || a.local.get().catalogBytes > 0
+	return id.hasManifestAfter("") || (id.Copy && id.Store != "") || a.local.get().catalogBytes > 0
 }
 
 // catalogIsIntact reports whether the valid entries reach the size in archive.local, or else the end of the file. Only the
@@ -50,11 +50,13 @@ func (a *Archive) catalogIsLost() bool {
 }
 
 // noteDamagedCatalog remembers invalid entries that archive.local does not account for, because the next append removes them.
+// A full disk prevents updates of that file, but each failed append extends the catalog with zeros.
 func (a *Archive) noteDamagedCatalog() {
-	if a.local.get().catalogBytes != unknownSize {
+	info, err := a.fs.Stat(a.file.name)
+	if err != nil || info.Size <= a.file.size {
 		return
 	}
-	if info, err := a.fs.Stat(a.file.name); err == nil && info.Size > a.file.size {
+	if a.local.get().catalogBytes == unknownSize || a.file.isZeroAt(info.Size-1) {
 		a.local.setCatalogBytes(incompleteSize)
 	}
 }
@@ -71,6 +73,9 @@ func (a *Archive) noteCatalogSize() {
 	if !a.InUse() || (previous != 0 && !a.catalog.isListed()) {
 		return
 	}
+	if previous == incompleteSize && !a.file.lacksEntries() {
+		a.logSaveError(a.file.append(nil)) // which removes the invalid entries
+	}
 	size := a.file.flush()
 	a.local.setCatalogBytes(size)
 	if previous == 0 || size < previous { // a start would take a missing file for intact, or this one for damaged
@@ -81,18 +86,27 @@ func (a *Archive) noteCatalogSize() {
 // checkFirstListing fails if a listing of the wrong archive would replace a lost catalog.
 func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files metaFiles, objects []*listed) error {
 	if !a.catalogIsLost() {
+		a.warnOfFirstArchive(len(files)+len(objects) == 0)
 		return nil
 	}
 	request, err := a.readTakeover(head)
 	if err != nil {
 		return err
 	}
-	newest, _ := parseMetaName(files.newestManifest())
-	source := rebuildSource{head: head, epoch: newest.epoch, history: historyOf(head, objects), request: request}
+	source := rebuildSource{head: head, newest: files.newestManifest(), history: historyOf(head, objects), request: request}
 	if err := a.checkCanRebuildFrom(source, a.log.Bounds().Start, a.log.Head); err != nil {
 		return a.rebuildFromMaster(ctx, err)
 	}
 	return nil
+}
+
+// warnOfFirstArchive logs the one case that no file can decide: a store that has lost all archive.* files and has a mistyped
+// archiveUrl is like one that is given its first archive.
+func (a *Archive) warnOfFirstArchive(isEmpty bool) {
+	if isEmpty && a.cfg.Explicit && !a.catalog.isListed() && !a.catalogIsIntact() && a.log.Bounds().Start > 0 {
+		a.deps.Log.Warn().Str("archive", a.cfg.Location).
+			Msg("starting a new archive; if this store has had one, correct archiveUrl, because consumers skip the messages that it has")
+	}
 }
 
 // checkClaimRebuildsCatalog fails if a claim would leave out objects that a lost catalog may have had.
@@ -146,16 +160,16 @@ func (a *Archive) rebuildFromMaster(ctx context.Context, cause error) error {
 	return nil
 }
 
-const locationAdvice = "pass broker.conf with -c, and check archiveUrl and its disk"
+const locationAdvice = "check archiveUrl, its disk, and that -c names the Broker's configuration"
 
 var errUnproven = errors.New("nothing shows that all of the archive's objects are this store's; " + locationAdvice +
-	"; if they are right, restore a copy again, start a slave with an empty store, " +
+	"; if they are right, restore a copy again, start a slave with nothing but its objects, " +
 	"or run rocketd archive takeover --force on the master that has written them")
 
 // rebuildSource is an archive that may replace a lost catalog.
 type rebuildSource struct {
 	head    *manifest // nil if there is none; a slave of Apache RocketMQ or 0.2.0 may not read it
-	epoch   epoch     // of the newest manifest
+	newest  string    // the file of the newest manifest
 	history nameSet
 	request *takeover // nil if there is none
 }
@@ -171,7 +185,7 @@ func (a *Archive) checkCanRebuildFrom(s rebuildSource, logStart int64, logHead f
 		return nil
 	case !a.hadObjects() && len(older) == 0: // the store's first archive
 		return nil
-	case s.epoch < id.newestManifest() || (s.epoch == "" && len(s.history) == 0):
+	case id.hasManifestAfter(s.newest) || (s.newest == "" && len(s.history) == 0):
 		remedy := "run rocketd archive takeover --force --drop-missing on the master"
 		if a.replica.legacyMaster.Load() {
 			remedy = fmt.Sprintf("stop this slave, and delete %s, %s and %s", catalogFile, identityName, localFile)
@@ -180,7 +194,7 @@ func (a *Archive) checkCanRebuildFrom(s rebuildSource, logStart int64, logHead f
 	case a.hadObjects() && a.previousLocation() != "":
 		return fmt.Errorf("the store's archive was last in %s; %s; if all objects were moved, stop the Broker and delete %s and %s",
 			a.previousLocation(), locationAdvice, catalogFile, localFile)
-	case id.newestManifest() != "" || !a.cfg.Explicit || s.request.isForced() || logStart == 0:
+	case id.hasManifestAfter("") || !a.cfg.Explicit || s.request.isForced() || logStart == 0:
 		return nil
 	}
 	// 0.2.0 leaves an invalid entry at the end of the catalog when the disk is full.

@@ -125,8 +125,7 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 		return nil, err
 	}
 	a.cfg.Location, a.cfg.Endpoint, a.cfg.Explicit = s.Source.Location, s.Source.Endpoint, s.Source.Explicit
-	newest, _ := parseMetaName(c.head.file())
-	source := rebuildSource{head: c.head, epoch: newest.epoch, history: c.history, request: request}
+	source := rebuildSource{head: c.head, newest: c.head.file(), history: c.history, request: request}
 	if err := a.checkCanRebuildFrom(source, s.Before, s.LogHead); err != nil {
 		return nil, err
 	}

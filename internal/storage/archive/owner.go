@@ -131,19 +131,15 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	} else {
 		c.owner, c.current = a.claimDescribed(head, &c, bounds)
 	}
+	sameStore := head != nil && head.Store == id.Store
 	if a.owner.takeover != nil {
 		c.owner = true
-		if a.catalogIsLost() { // a copy can no longer tell its objects from the owner's later ones
-			c.current = c.current || a.owner.takeover.Force
-		} else {
-			c.current = c.current || (c.proven < 0 && a.catalog.isEmpty())
-		}
+		c.current = c.current || a.takeoverAdoptsAll(c.proven, sameStore)
 	}
 	c.trustedEnd = c.proven + 1
 	if c.current {
 		c.trustedEnd = max(c.trustedEnd, a.owner.masterFrom)
 	}
-	sameStore := head != nil && head.Store == id.Store
 	c.complete = c.owner || c.proven >= 0 || len(c.history) == 0 || (sameStore && (!a.catalog.isEmpty() || c.history[0].lastPhy >= bounds.Start))
 	if !c.owner && head == nil && !a.deps.IsMaster() && len(c.history.before(bounds.Start)) > len(c.history.before(c.trustedEnd)) {
 		c.complete = false // the unproven objects may be the master's, so their offsets are no gap
@@ -152,6 +148,15 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 		a.replaceTombstones(head.deletedBefore(bounds.Start, a.prunedTombstones()))
 	}
 	return c, nil
+}
+
+// takeoverAdoptsAll reports whether a takeover accepts the unproven objects that precede the commit log.
+func (a *Archive) takeoverAdoptsAll(proven int64, sameStore bool) bool {
+	forced := a.owner.takeover.isForced()
+	if a.catalogIsLost() { // a copy can no longer tell its objects from the owner's later ones
+		return forced
+	}
+	return proven < 0 && (a.catalog.isEmpty() || (forced && !sameStore))
 }
 
 // deletedBefore returns the tombstones up to a commit log offset, together with more.
@@ -301,7 +306,10 @@ func (a *Archive) setOwner(head *manifest, c *claim, listedAt time.Time) {
 		a.owner.claimedAt = cmp.Or(a.owner.claimedAt, a.deps.Clock.Now())
 	}
 	if head != nil && a.shared() && a.identity.get().knows(head.name.epoch) {
-		a.identity.set(func(id *identity) { id.own(a.ownedKey(), head.name.epoch) })
+		a.identity.set(func(id *identity) {
+			id.own(a.ownedKey(), head.name.epoch)
+			id.Manifest = max(id.Manifest, head.file())
+		})
 	}
 	if c.owner || !a.deps.IsMaster() {
 		a.owner.readOnly.Store(nil)

@@ -210,8 +210,9 @@ func (a *Archive) replaceManifest(ctx context.Context, head, next *manifest, met
 	isSlave := !a.deps.IsMaster()
 	a.identity.set(func(id *identity) {
 		id.own(a.ownedKey(), next.name.epoch)
-		id.Slave = id.Slave && isSlave
+		id.Manifest, id.Slave = next.file(), id.Slave && isSlave
 	})
+	_ = a.identity.save() // each round tries again
 	if a.owner.takeover != nil {
 		a.owner.takeover = nil
 		a.requestListing() // which removes the request

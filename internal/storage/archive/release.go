@@ -112,7 +112,8 @@ func (a *Archive) Release(base, end int64) bool {
 }
 
 // isRecorded reports whether the catalog's file or the manifest names the objects of a commit log file. Otherwise only that file
-// shows after a restart that they are this store's.
+// shows after a restart that they are this store's. Without a manifest, waiting would keep a full disk full, so the restart needs
+// a takeover instead.
 func (a *Archive) isRecorded(base, end int64) bool {
 	head := a.owner.head.Load()
 	return head == nil || !a.file.lacksEntries() || len(a.catalog.names(base, end).without(head.objects)) == 0

@@ -251,7 +251,9 @@ func (a *Archive) writeObject(ctx context.Context, needs []need, to *spool) (err
 	if err != nil {
 		return fmt.Errorf("failed to store %s: %w", w.name, err)
 	}
-	a.save(a.accept(w.name, size, w.index.summary(), true)...)
+	summary := w.index.summary()
+	a.save(addedEntry(w.name, size, summary), entry{kind: entryVerified, name: w.name}) // before Release sees the object
+	a.accept(w.name, size, summary, true)
 	if o, _ := a.catalog.get(w.name); o != nil {
 		o.uploadedAt = a.deps.Clock.Now()
 	}
