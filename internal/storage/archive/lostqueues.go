@@ -129,10 +129,7 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	if err := a.checkCanRebuildFrom(source, s.Before, s.LogHead); err != nil {
 		return nil, err
 	}
-	unlisted := a.unlistedObjects(c.head, c.listed, s.Before)
-	if len(unlisted) > 0 && !request.isForced() {
-		return nil, errUnproven
-	}
+	unlisted := a.unlistedObjects(c.head, c.listed, s.Before) // their offsets may have been used
 	lacking := newNameSet(append(a.unseen(c.history.before(s.Before)), unlisted...))
 	var unreadable error // such an object may have the end of a queue
 	err = c.eachIndex(ctx, lacking, func(int, int) {}, func(name objectName, err error) {
