@@ -199,3 +199,15 @@ func TestTheCommitLogProvesAnArchiveWithoutATakeover(t *testing.T) {
 		n.requireOwner()
 	})
 }
+
+func TestTheValidPartOfACatalogDoesNotProveAFormerLocation(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n, former := newNode(t, inBucket), savedArchive{"s3://former", vfs.NewMem()}
+		n.archiveTo(former, 12)
+		own, valid := former.copyTo("s3://own"), n.catalogSize()
+		n.archiveTo(own, 12)
+		require.NoError(t, n.disk.WriteFileAt(catalogPath, []byte("damage"), valid))
+		n.lose("archive.identity archive.local")
+		n.requireRecovery(former, own, false)
+	})
+}

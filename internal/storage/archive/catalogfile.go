@@ -145,15 +145,19 @@ func (l *catalogLog) flush() int64 {
 	return l.size + int64(len(l.unwritten))
 }
 
-// isZeroAt is false if the byte cannot be read.
-func (l *catalogLog) isZeroAt(offset int64) bool {
+// endsWithZero is false if the file's last byte cannot be read.
+func (l *catalogLog) endsWithZero() bool {
 	f, err := l.fs.Open(l.name, vfs.ReadOnly)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = f.Close() }() // the file was only read
+	size, err := f.Size()
+	if err != nil || size == 0 {
+		return false
+	}
 	var b [1]byte
-	n, _ := f.ReadAt(b[:], offset)
+	n, _ := f.ReadAt(b[:], size-1)
 	return n == 1 && b[0] == 0
 }
 

@@ -56,7 +56,7 @@ func (a *Archive) noteDamagedCatalog() {
 	if err != nil || info.Size <= a.file.size {
 		return
 	}
-	if a.local.get().catalogBytes == unknownSize || a.file.isZeroAt(info.Size-1) {
+	if a.local.get().catalogBytes == unknownSize || a.file.endsWithZero() {
 		a.local.setCatalogBytes(incompleteSize)
 	}
 }
@@ -197,9 +197,10 @@ func (a *Archive) checkCanRebuildFrom(s rebuildSource, logStart int64, logHead f
 	case id.hasManifestAfter("") || !a.cfg.Explicit || s.request.isForced() || logStart == 0:
 		return nil
 	}
-	// 0.2.0 leaves an invalid entry at the end of the catalog when the disk is full.
-	if known := a.catalog.names(0, logStart); len(known) > 0 && len(older) > 0 && known[len(known)-1] == older[len(older)-1] {
-		return nil
+	if s.newest == "" && a.file.endsWithZero() { // 0.2.0 has stopped with a full disk
+		if known := a.catalog.names(0, logStart); len(known) > 0 && len(older) > 0 && known[len(known)-1] == older[len(older)-1] {
+			return nil
+		}
 	}
 	for _, name := range s.history[len(older):] {
 		if head, err := logHead(name.lastPhy); err != nil || name.endsWith(head) {
