@@ -38,7 +38,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	if !b.replication.AcceptsWrites() {
 		out.forward = func(m *message.Message) error { return b.cluster.ForwardDue(m, int64(cfg.TimerPrecisionMs)) }
 	}
-	b.levels.store = b.store
+	b.levels.store, b.levels.confirmsWrites = b.store, b.replication.ConfirmsWrites
 	b.levels.service = delay.New(levels, out, b.levels.offsets, b.clock, b.deps.Log.With().Str("part", "delay").Logger())
 	out.levels = false
 	masterTimer := new(atomic.Pointer[delay.Delivered])

@@ -89,7 +89,7 @@ func (b *Broker) listTables(cfg *Config) []jsonTable {
 		{name: "accounts", load: b.auth.Accounts.Load, save: b.auth.Accounts.Save, saveInterval: interval},
 		{name: "offsets", load: b.offsets.Load, save: b.offsets.Save, saveInterval: interval, code: protocol.GetAllConsumerOffset, writeJSON: b.offsets.Print},
 		{name: "delays", load: b.levels.offsets.Load, save: b.levels.save, saveInterval: delaysInterval,
-			code: protocol.GetAllDelayOffset, writeJSON: b.levels.offsets.Print},
+			code: protocol.GetAllDelayOffset, writeJSON: b.levels.print},
 		{name: "orders", load: b.pops.Orders().Load, save: b.pops.Orders().Save, saveInterval: interval},
 		{name: "pops", load: b.pops.Buffer().Load, save: b.pops.Buffer().Save, saveInterval: interval},
 		{name: "leases", load: func() error { return b.replication.LoadLeases(leases) }, save: b.replication.SaveLeases, saveInterval: interval},

@@ -32,6 +32,9 @@ const (
 
 	// maxSleep bounds how long a delay level sleeps, because the system clock may be changed meanwhile.
 	maxSleep = time.Second
+
+	// maxEarlierPositions limits the memory of a busy level. Beyond it, only Snapshot adds positions.
+	maxEarlierPositions = 4096
 )
 
 // Log is the part of the message store that Levels uses.
@@ -70,8 +73,8 @@ type level struct {
 
 	mu sync.Mutex
 	levelPosition
-	dirty    bool           // the position has changed since it was last saved
-	snapshot *levelPosition // an earlier position that is not saved yet, or nil
+	dirty   bool            // the position has changed since it was last saved
+	earlier []levelPosition // positions that are not saved yet, oldest first
 }
 
 // levelPosition says how far a level has delivered.
@@ -96,7 +99,7 @@ func (l *Levels) Open() {
 		saved, _ := l.progress.Get(v.number)
 		v.offset = l.clampOffset(v, saved)
 		v.mu.Lock()
-		v.next, v.snapshot = v.offset, nil
+		v.next, v.earlier = v.offset, nil
 		v.mu.Unlock()
 	}
 	waiting := int64(0)
@@ -125,8 +128,8 @@ func (l *Levels) Arrive(queueID int32) {
 func (l *Levels) Snapshot() {
 	for _, v := range l.levels {
 		v.mu.Lock()
-		if v.dirty {
-			v.snapshot = new(v.levelPosition)
+		if n := len(v.earlier); v.dirty && (n == 0 || v.earlier[n-1] != v.levelPosition) {
+			v.earlier = append(v.earlier, v.levelPosition)
 		}
 		v.mu.Unlock()
 	}
@@ -137,13 +140,14 @@ func (l *Levels) Snapshot() {
 func (l *Levels) CommitOffsets(flushed int64) {
 	for _, v := range l.levels {
 		v.mu.Lock()
+		durable := sort.Search(len(v.earlier), func(i int) bool { return v.earlier[i].flushOffset > flushed })
 		switch {
 		case v.dirty && v.flushOffset <= flushed:
 			l.progress.Put(v.number, v.next)
-			v.dirty, v.snapshot = false, nil
-		case v.snapshot != nil && v.snapshot.flushOffset <= flushed:
-			l.progress.Put(v.number, v.snapshot.next)
-			v.snapshot = nil
+			v.dirty, v.earlier = false, nil
+		case durable > 0:
+			l.progress.Put(v.number, v.earlier[durable-1].next)
+			v.earlier = v.earlier[durable:]
 		}
 		v.mu.Unlock()
 	}
@@ -276,6 +280,9 @@ func (l *Levels) deliverDue(ctx context.Context, v *level) (wait time.Duration, 
 func (v *level) advance(next, end int64) {
 	v.mu.Lock()
 	v.next, v.flushOffset, v.dirty = next, max(v.flushOffset, end), true
+	if len(v.earlier) < maxEarlierPositions {
+		v.earlier = append(v.earlier, v.levelPosition)
+	}
 	v.mu.Unlock()
 }
 

@@ -379,3 +379,18 @@ func TestABusyLevelCommitsItsSnapshot(t *testing.T) {
 		require.Equal(t, step[1], f.progress.offsets[1], "flushed to %d", step[0])
 	}
 }
+
+func TestALevelCommitsTheDeliveriesBeforeAnUnconfirmedOne(t *testing.T) {
+	f := newLevels(t)
+	for i := range maxEarlierPositions + 10 {
+		f.send(1, "m", 0)
+		f.deliverDue(t.Context(), f.levels[0])
+		if i == maxEarlierPositions+4 {
+			f.Snapshot()
+		}
+	}
+	for _, delivered := range []int64{1, 7, maxEarlierPositions + 5, maxEarlierPositions + 10} {
+		f.CommitOffsets(delivered*100 + 50)
+		require.Equal(t, delivered, f.progress.offsets[1])
+	}
+}

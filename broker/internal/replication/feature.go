@@ -72,6 +72,8 @@ type Progress struct {
 	Resume func()
 	// Commit runs after the service has stopped, and adds its work up to a fsynced commit log offset to the snapshot.
 	Commit func(flushed int64)
+	// Confirmed says that an elected master's snapshots refer only to records that all in-sync replicas have.
+	Confirmed bool
 }
 
 // Leases are the short-lived state of consumers, such as their locks (leases.go). Snapshot and Apply are required.

@@ -26,6 +26,7 @@ type progress struct {
 	features map[string][]byte // by the name of the Feature
 	offsets  *meta.Committed   // the other Broker's consumer offsets; nil if unchanged
 	leases   leases
+	partial  bool // it has only the features whose Progress is Confirmed
 
 	generation int64          // identifies the HA connection during which the snapshot was fetched
 	version    appliedVersion // the metadata version that the slave has after applying the snapshot
@@ -129,7 +130,9 @@ func (w *pendingProgress) take(flushed int64) *progress {
 	}
 	w.progress = nil
 	w.offset.Store(0)
-	w.replicatedAt.Store(new(p.fetchedAt))
+	if !p.partial {
+		w.replicatedAt.Store(new(p.fetchedAt))
+	}
 	return p
 }
 
@@ -142,7 +145,7 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	}
 	if p.leases.Unconfirmed {
 		s.syncNow.Notify() // the master has waited, so this is no busy loop
-		return nil
+		return s.syncConfirmedProgress(ctx, p.features, next.generation)
 	}
 	p.offsets, p.generation, p.version = next.offsets, next.generation, next.version
 	p.fetchedAt = s.Clock.Now()
@@ -157,6 +160,22 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	}
 	next.offsets = nil
 	s.pending.put(&p, end)
+	s.store.RequestFlush()
+	return s.applyProgress()
+}
+
+// syncConfirmedProgress applies the snapshots that no failover can invalidate, while the master waits for another replica.
+func (s *slave) syncConfirmedProgress(ctx context.Context, snapshots map[string][]byte, generation int64) error {
+	for _, f := range s.features {
+		if f.Progress != nil && !f.Progress.Confirmed {
+			delete(snapshots, f.Name)
+		}
+	}
+	end, err := s.fetchMasterOffset(ctx)
+	if err != nil || end == 0 {
+		return err
+	}
+	s.pending.put(&progress{features: snapshots, partial: true, generation: generation}, end)
 	s.store.RequestFlush()
 	return s.applyProgress()
 }
@@ -179,6 +198,9 @@ func (s *slave) applyProgress() error {
 	if !s.mode.is(following) { // an acting master may have newer offsets of its own, so discard these
 		s.pending.generation.Add(1)
 		return nil
+	}
+	if p.partial {
+		return s.features.follow(p.features)
 	}
 	if p.offsets != nil {
 		s.Offsets.Follow(p.offsets)
