@@ -33,6 +33,8 @@ type leases struct {
 	Acted  bool                    `json:"acted,omitempty"` // it has granted them as acting master
 	// Unconfirmed says that the progress that was fetched before may refer to records that a failover truncates.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// OnlyTailUnconfirmed adds that all in-sync replicas have the records of earlier epochs, to which inherited progress refers.
+	OnlyTailUnconfirmed bool `json:"onlyTailUnconfirmed,omitempty"`
 
 	shiftMs int64 // converts its times to this Broker's clock; the time in transit extends each lease
 }
@@ -117,6 +119,11 @@ func (m *Manager) WithLeases(serve remoting.Handler[protocol.Empty, protocol.Emp
 			return nil, err
 		}
 		l.Unconfirmed = !m.awaitConfirmed(ctx)
+		select {
+		case <-m.online:
+			l.OnlyTailUnconfirmed = l.Unconfirmed
+		default:
+		}
 		return nil, c.SetJSONBody(l)
 	})
 }

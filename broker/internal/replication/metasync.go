@@ -206,7 +206,7 @@ func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time)
 			state.tablesDue = s.Clock.Now().Add(pause)
 		}
 	}
-	if s.pending.offset.Load() > 0 { // the previously fetched offsets still wait for the commit log
+	if s.pending.hasFullSnapshot() { // the previously fetched offsets still wait for the commit log
 		_, err = s.fetchMasterOffset(ctx)
 	} else {
 		err = s.syncProgress(ctx, &state.next)

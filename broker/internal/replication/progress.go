@@ -95,6 +95,13 @@ func (w *pendingProgress) put(p *progress, offset int64) {
 	}
 }
 
+// hasFullSnapshot is false for a partial snapshot, which the next one replaces.
+func (w *pendingProgress) hasFullSnapshot() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.progress != nil && !w.progress.partial
+}
+
 func (w *pendingProgress) onFlush(flushed int64) {
 	if offset := w.offset.Load(); offset > 0 && flushed >= offset {
 		w.ready.Notify()
@@ -145,6 +152,9 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	}
 	if p.leases.Unconfirmed {
 		s.syncNow.Notify() // the master has waited, so this is no busy loop
+		if !p.leases.OnlyTailUnconfirmed {
+			return nil
+		}
 		return s.syncConfirmedProgress(ctx, p.features, next.generation)
 	}
 	p.offsets, p.generation, p.version = next.offsets, next.generation, next.version
