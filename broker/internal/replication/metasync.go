@@ -230,7 +230,8 @@ func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.
 	run, _, _ := strings.Cut(versions.Tables[protocol.GetAllTopicConfig], "-")
 	if state.masterRun = cmp.Or(state.masterRun, run); err == nil && run != state.masterRun {
 		err = errors.New("the master has restarted, and this slave has not verified its commit log yet")
-		if s.epoch == nil && state.next.generation == s.pending.generation.Load() { // a synchronous master waits for this slave
+		// A synchronous master waits for this slave. run is also empty if the master has rejected the request.
+		if run != "" && s.epoch == nil && state.next.generation == s.pending.generation.Load() {
 			s.reconnect()
 		}
 	}
