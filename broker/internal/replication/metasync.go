@@ -198,7 +198,11 @@ func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time)
 		if err != nil {
 			return false, err
 		}
-		if tablesErr = s.syncTables(ctx, &versions, state); tablesErr == nil {
+		tablesErr = s.syncTables(ctx, &versions, state)
+		if errors.Is(tablesErr, errMasterUnverified) {
+			return false, tablesErr
+		}
+		if tablesErr == nil {
 			pause := MaxTableInterval
 			if versions.Change != 0 {
 				pause = min(pause, tablePauseFactor*s.Clock.Since(start))
@@ -238,6 +242,9 @@ func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.
 	return versions, err
 }
 
+// errMasterUnverified ends a round of metadata replication, because further responses may come from another store.
+var errMasterUnverified = errors.New("failed to verify the master")
+
 // syncTables replaces the changed tables, and puts the offsets into state.next. A failing table does not stop the
 // others, but the master's metadata version is acknowledged only if none fails.
 func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings, state *syncState) (failed error) {
@@ -258,7 +265,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", t.name, err))
 			delete(state.synced, t.code) // the table may be partly replaced, so fetch all of it next time
 			if _, err := s.pollSameMaster(ctx, state); err != nil {
-				return errors.Join(failed, err)
+				return errors.Join(failed, fmt.Errorf("%w: %w", errMasterUnverified, err))
 			}
 			continue
 		}

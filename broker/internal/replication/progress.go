@@ -95,7 +95,7 @@ func (w *pendingProgress) put(p *progress, offset int64) {
 	}
 }
 
-// hasFullSnapshot is false for a partial snapshot, which the next one replaces.
+// hasFullSnapshot is false for a partial snapshot, which a full one replaces.
 func (w *pendingProgress) hasFullSnapshot() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -176,6 +176,10 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 
 // syncConfirmedProgress applies the snapshots that no failover can invalidate, while the master waits for another replica.
 func (s *slave) syncConfirmedProgress(ctx context.Context, snapshots map[string][]byte, generation int64) error {
+	// A slave that lags behind would apply no snapshot if each replaced the one before.
+	if err := s.applyProgress(); err != nil || s.pending.offset.Load() > 0 {
+		return err
+	}
 	for _, f := range s.features {
 		if f.Progress != nil && !f.Progress.Confirmed {
 			delete(snapshots, f.Name)

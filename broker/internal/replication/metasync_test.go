@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package replication
+
+import (
+	"context"
+	"io"
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/compat/fastjson"
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+	"rocketd/vfs"
+)
+
+func TestASlaveThatLagsBehindAppliesConfirmedProgress(t *testing.T) {
+	m, err := openManager(t, vfs.NewMem(), Config{}, nil)
+	require.NoError(t, err)
+	var applied []string
+	m.features = Features{{Name: "delay", Progress: &Progress{Confirmed: true, Follow: func(snapshot []byte) error {
+		applied = append(applied, string(snapshot))
+		return nil
+	}}}}
+	s, host := newSlave(m.node), netip.MustParseAddrPort("127.0.0.1:10911")
+	s.open()
+	for _, snapshot := range []string{"first", "second", "third"} {
+		_, err := m.store.Put(&message.Message{Topic: "T", Body: []byte("x"), BornHost: host, StoreHost: host})
+		require.NoError(t, err)
+		end := (<-m.visible).EndOffset
+		require.NoError(t, m.store.AwaitFlush(t.Context(), end))
+		m.Cluster = partialMaster{end: end + 1}
+		require.NoError(t, s.syncConfirmedProgress(t.Context(), map[string][]byte{"delay": []byte(snapshot)}, 0))
+	}
+	require.Equal(t, []string{"first", "second"}, applied)
+}
+
+// restartingMaster restarts during the first request that is not for its versions.
+type restartingMaster struct {
+	Cluster
+	requests []int32 // the codes of those requests
+}
+
+func (m *restartingMaster) Call(_ context.Context, _ string, req *protocol.Command) (*protocol.Command, error) {
+	if req.Code != protocol.ExchangeBrokerHAInfo {
+		m.requests = append(m.requests, req.Code)
+		return nil, io.EOF
+	}
+	version := "100-7"
+	if len(m.requests) > 0 {
+		version = "200-1"
+	}
+	body, err := fastjson.Marshal(protocol.MasterSettings{Tables: map[int32]string{protocol.GetAllTopicConfig: version}})
+	return &protocol.Command{Body: body}, err
+}
+
+func TestASlaveFetchesNothingFromAMasterThatRestartsDuringASync(t *testing.T) {
+	m, err := openManager(t, vfs.NewMem(), Config{}, nil)
+	require.NoError(t, err)
+	master := new(restartingMaster)
+	m.Cluster = master
+	s := newSlave(m.node)
+	s.open()
+	s.strictMaster.Store(new(false))
+	_, err = s.syncOnce(t.Context(), &syncState{synced: map[int32]string{}}, s.Clock.Now())
+	require.ErrorContains(t, err, "the master has restarted")
+	require.Equal(t, []int32{protocol.GetAllTopicConfig}, master.requests)
+}
