@@ -259,6 +259,48 @@ func TestAFullDiskThatLastsUntilARestartHidesNoObjects(t *testing.T) {
 	}
 }
 
+const noRecordWarning = "the store has no record of an archive"
+
+// countNoRecordWarnings starts the Broker, and lets it list its archive several times.
+func (n *node) countNoRecordWarnings() int {
+	logs := new(testkit.LogBuffer)
+	n.deps.Log = zerolog.New(logs)
+	n.restart()
+	n.pass(10 * time.Minute)
+	n.stop()
+	return strings.Count(logs.String(), noRecordWarning)
+}
+
+func TestAStoreWithoutARecordOfItsArchiveWarnsOnce(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"archive.identity archive.local", "archive.catalog archive.identity archive.local"} {
+		t.Run(lost, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n, archives := withMovedArchive(t, func(*node) {})
+				require.Zero(t, n.countNoRecordWarnings(), "an intact store")
+				require.NoError(t, n.disk.MkdirAll("/store/archive"))
+				n.cutCatalog()
+				n.lose(lost)
+				damaged := n.disk
+				for name, first := range archives {
+					n.disk = damaged.Clone()
+					n.use(first)
+					require.Equal(t, 1, n.countNoRecordWarnings(), name)
+				}
+			})
+		})
+	}
+}
+
+func TestAStoreThatNeverHadAnArchiveDoesNotWarn(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := newNode(t)
+		n.restart()
+		n.expireLog()
+		require.Zero(t, n.countNoRecordWarnings())
+	})
+}
+
 func TestAStoreThatStartsANewArchiveByMistakeWarnsAndCanReturn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n, logs := withArchived(t), new(testkit.LogBuffer)
@@ -267,7 +309,7 @@ func TestAStoreThatStartsANewArchiveByMistakeWarnsAndCanReturn(t *testing.T) {
 		n.deps.Log = zerolog.New(logs)
 		n.use(savedArchive{"s3://mistyped", vfs.NewMem()})
 		n.restart()
-		require.Contains(t, logs.String(), "starting a new archive")
+		require.Contains(t, logs.String(), noRecordWarning)
 		n.produce(12)
 		n.pass(time.Minute)
 		require.NotEmpty(t, n.objects())

@@ -47,6 +47,7 @@ type listing struct {
 	at, fullAt time.Time
 	from       int64 // the start of the commit log at the last listing
 	settled    bool  // this replica had its master's objects then
+	warned     bool  // of a first archive
 	// outdated is this replica group's last manifest, while its master writes none.
 	outdated string
 	// foreign are objects in the store's own directory that its commit log has contradicted. They are saved, because that expires.

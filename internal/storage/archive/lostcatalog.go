@@ -85,8 +85,8 @@ func (a *Archive) noteCatalogSize() {
 
 // checkFirstListing fails if a listing of the wrong archive would replace a lost catalog.
 func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files metaFiles, objects []*listed) error {
+	a.warnOfFirstArchive()
 	if !a.catalogIsLost() {
-		a.warnOfFirstArchive(len(files)+len(objects) == 0)
 		return nil
 	}
 	request, err := a.readTakeover(head)
@@ -100,12 +100,18 @@ func (a *Archive) checkFirstListing(ctx context.Context, head *manifest, files m
 	return nil
 }
 
-// warnOfFirstArchive logs the one case that no file can decide: a store that has lost all archive.* files and has a mistyped
+// warnOfFirstArchive logs the one case that no file can decide: a store that has lost all archive.* files and has a wrong
 // archiveUrl is like one that is given its first archive.
-func (a *Archive) warnOfFirstArchive(isEmpty bool) {
-	if isEmpty && a.cfg.Explicit && !a.catalog.isListed() && !a.catalogIsIntact() && a.log.Bounds().Start > 0 {
+func (a *Archive) warnOfFirstArchive() {
+	if a.listing.warned || a.catalog.isListed() || a.catalogIsIntact() || a.log.Bounds().Start == 0 {
+		return
+	}
+	id := a.identity.get()
+	hasRecord := id.hasManifestAfter("") || a.local.get().location != ""
+	if !hasRecord && (a.cfg.Explicit || a.mayHaveObjects()) {
+		a.listing.warned = true
 		a.deps.Log.Warn().Str("archive", a.cfg.Location).
-			Msg("starting a new archive; if this store has had one, correct archiveUrl, because consumers skip the messages that it has")
+			Msg("the store has no record of an archive; if it has used another one, correct archiveUrl, or consumers skip archived messages")
 	}
 }
 
