@@ -188,9 +188,13 @@ var errSync = errors.New("fsync failed")
 func (t *Timer) Run(ctx context.Context) error {
 	t.spawn = run.Spawn
 	backoff := minBackoff
+	var stopErr error // why the current slot stays incomplete
 	for ctx.Err() == nil {
 		t.busy <- struct{}{}
 		wait, err := t.work(ctx)
+		if t.acting && ctx.Err() != nil { // a returning master waits, and another attempt to forward would time out again
+			stopErr = err
+		}
 		<-t.busy
 		switch {
 		case errors.Is(err, errSync):
@@ -211,11 +215,13 @@ func (t *Timer) Run(ctx context.Context) error {
 	}
 	t.busy <- struct{}{}
 	defer func() { <-t.busy }()
-	err := t.finishSlot(ctx)
-	if err != nil {
-		t.logger.Warn().Err(err).Msg("the timer stops in the middle of a slot; some scheduled messages may be delivered twice")
+	if stopErr == nil {
+		stopErr = t.finishSlot(ctx)
 	}
-	if errors.Is(err, errSync) {
+	if stopErr != nil {
+		t.logger.Warn().Err(stopErr).Msg("the timer stops in the middle of a slot; some scheduled messages may be delivered twice")
+	}
+	if errors.Is(stopErr, errSync) {
 		return nil
 	}
 	if err := t.save(context.WithoutCancel(ctx)); err != nil {

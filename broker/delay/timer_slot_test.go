@@ -217,6 +217,41 @@ func TestStopInTheMiddleOfASlot(t *testing.T) {
 	})
 }
 
+// silentMaster is the Log of an acting master whose attempts to forward a message time out.
+type silentMaster struct {
+	*timerQueue
+	onAttempt func()
+}
+
+func (s silentMaster) Put(*message.Message) (store.Receipt, error) {
+	s.onAttempt()
+	time.Sleep(3 * time.Second)
+	return store.Receipt{}, context.DeadlineExceeded
+}
+
+// The returning master accepts no sends until the acting master's timer has stopped.
+func TestAStoppingActingMasterWaitsForOneTimeoutAndKeepsTheMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLiveTimer(t, 0)
+		n, atMs := l.schedule(5000)
+		l.stop()
+
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		timer := newTestTimer(l.disk, nil, clockwork.NewRealClock())
+		limits := timer.limits()
+		limits.Acting = true
+		timer.limits = func() TimerLimits { return limits }
+		timer.log, timer.cfg.FileSize = silentMaster{&l.timerQueue, cancel}, l.timer.cfg.FileSize
+		require.NoError(t, timer.Open())
+		require.NoError(t, timer.Run(ctx))
+		require.NoError(t, timer.Close())
+
+		l.start()
+		l.expect(map[int][]int64{n: {atMs + 3000}})
+	})
+}
+
 // A Java slave that becomes master reads the wheel slot by slot, from the time in its master's checkpoint.
 func TestCheckpointForJavaBeforeTheFirstScheduledMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
