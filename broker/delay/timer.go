@@ -192,7 +192,8 @@ func (t *Timer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		t.busy <- struct{}{}
 		wait, err := t.work(ctx)
-		if t.acting && ctx.Err() != nil { // a returning master waits, and another attempt to forward would time out again
+		// A returning master waits for this stop, and another attempt to forward would time out again.
+		if t.acting && ctx.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
 			stopErr = err
 		}
 		<-t.busy

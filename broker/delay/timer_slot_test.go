@@ -217,39 +217,46 @@ func TestStopInTheMiddleOfASlot(t *testing.T) {
 	})
 }
 
-// silentMaster is the Log of an acting master whose attempts to forward a message time out.
-type silentMaster struct {
+// failingMaster is the Log of an acting master that cannot forward messages.
+type failingMaster struct {
 	*timerQueue
-	onAttempt func()
+	forward func() error
 }
 
-func (s silentMaster) Put(*message.Message) (store.Receipt, error) {
-	s.onAttempt()
-	time.Sleep(3 * time.Second)
-	return store.Receipt{}, context.DeadlineExceeded
+func (f failingMaster) Put(*message.Message) (store.Receipt, error) {
+	return store.Receipt{}, f.forward()
 }
 
 // The returning master accepts no sends until the acting master's timer has stopped.
-func TestAStoppingActingMasterWaitsForOneTimeoutAndKeepsTheMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLiveTimer(t, 0)
-		n, atMs := l.schedule(5000)
-		l.stop()
+func TestAStoppingActingMasterRetriesNoTimeoutAndKeepsTheMessage(t *testing.T) {
+	for failure, wantAttempts := range map[error]int{context.DeadlineExceeded: 1, errNoRoom: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLiveTimer(t, 0)
+			n, atMs := l.schedule(5000)
+			l.stop()
 
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		timer := newTestTimer(l.disk, nil, clockwork.NewRealClock())
-		limits := timer.limits()
-		limits.Acting = true
-		timer.limits = func() TimerLimits { return limits }
-		timer.log, timer.cfg.FileSize = silentMaster{&l.timerQueue, cancel}, l.timer.cfg.FileSize
-		require.NoError(t, timer.Open())
-		require.NoError(t, timer.Run(ctx))
-		require.NoError(t, timer.Close())
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			timer := newTestTimer(l.disk, nil, clockwork.NewRealClock())
+			timer.cfg.FileSize = l.timer.cfg.FileSize
+			limits := timer.limits()
+			limits.Acting = true
+			timer.limits = func() TimerLimits { return limits }
+			attempts := 0
+			timer.log = failingMaster{&l.timerQueue, func() error {
+				attempts++
+				cancel()
+				return failure
+			}}
+			require.NoError(t, timer.Open())
+			require.NoError(t, timer.Run(ctx))
+			require.NoError(t, timer.Close())
+			require.Equal(t, wantAttempts, attempts, "after %v", failure)
 
-		l.start()
-		l.expect(map[int][]int64{n: {atMs + 3000}})
-	})
+			l.start()
+			l.expect(map[int][]int64{n: {atMs}})
+		})
+	}
 }
 
 // A Java slave that becomes master reads the wheel slot by slot, from the time in its master's checkpoint.

@@ -123,7 +123,7 @@ func (c *Client) Forward(m *message.Message, topic string) error {
 	case err = <-result:
 	case <-ctx.Done():
 		c.overdue.Put(key, result)
-		err = errors.New("the other master has not responded yet")
+		err = fmt.Errorf("the other master has not responded yet: %w", ctx.Err())
 	}
 	if err != nil {
 		c.queues.Remove(topic)
