@@ -58,7 +58,7 @@ func (b *Broker) handingOver() bool { return b.gate.HandingOver() }
 func checkRejoined(b *Broker) error {
 	const outdatedRoutesMs = 60_000
 	restarted := b.nowMs()-b.lifecycle.bootMs < outdatedRoutesMs && b.lifecycle.lastMaster.UnixMilli() <= 0
-	if restarted && b.replication.OutsideSyncStateSet() {
+	if restarted && b.replication.MayLackMessages() {
 		return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker has just started as a slave and is not in sync yet")
 	}
 	return nil

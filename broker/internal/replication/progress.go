@@ -268,6 +268,7 @@ func (s *slave) confirmVersion(ctx context.Context) error {
 	if err := s.features.checkInSync(); err != nil {
 		return err
 	}
+	s.hadMasterState.Store(true)
 	if applied.metadata == s.confirmed.Load() {
 		return nil
 	}

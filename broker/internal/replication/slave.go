@@ -44,6 +44,7 @@ type slave struct {
 	syncNow          notify.Signal // triggers an immediate metadata sync
 	stale            atomic.Bool   // the metadata sync has been failing for staleAfterFailing
 	syncedOnce       atomic.Bool   // a metadata sync has succeeded
+	hadMasterState   atomic.Bool   // this slave has had the master's queue ends and the State of all features
 	applied          atomic.Pointer[appliedVersion]
 	confirmed        atomic.Int64 // the newest metadata version that is on this slave's disk; it is reported to the master
 	confirmedChanged notify.Signal

@@ -130,10 +130,15 @@ func (m *Manager) checkInSync(ctx context.Context) error {
 	return nil
 }
 
-// OutsideSyncStateSet reports whether this is the slave of an elected master, and is not known to have all confirmed messages.
-func (m *Manager) OutsideSyncStateSet() bool {
-	if m.epoch == nil || m.slave == nil {
+// MayLackMessages reports whether this is a slave outside the sync state set of an elected master, or a new slave of a static
+// master that has yet to learn what precedes its commit log, such as archived messages.
+func (m *Manager) MayLackMessages() bool {
+	if m.slave == nil {
 		return false
+	}
+	if m.epoch == nil {
+		joinedLate := m.startOffset == 0 && m.store.Marks().Min > 0
+		return joinedLate && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
 	}
 	state, _, _ := m.epoch.voter.Look()
 	return !slices.Contains(state.InSync, m.epoch.self)
