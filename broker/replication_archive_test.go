@@ -3,6 +3,8 @@
 package broker
 
 import (
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,7 +13,10 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/storage/archive"
 	_ "rocketd/internal/storage/archive/zstd"
+	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
+	"rocketd/vfs"
 )
 
 // newArchivingPair returns Brokers that have archived four messages. G has popped two, and acknowledged the first.
@@ -80,5 +85,38 @@ func TestArchivedOffsetsWaitForThePopsOfAnActingMaster(t *testing.T) {
 		p.gate.open()
 		p.ackAt(p.master, receipts[0])
 		p.until("the offset advances", func() bool { return p.offsetInSlavesArchive() == 3 })
+	})
+}
+
+func TestANewSlaveReportsNoOffsetsUntilItKnowsTheArchive(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) {
+			shortRetention(c)
+			c.ArchiveReservedTime = 1000
+		})
+		p.requestExpiry()
+		testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
+		p.send("T", 1)
+		require.NoError(t, p.slave.stop())
+		p.slaveDisk = vfs.NewMem()
+		p.slaveDisk.SetFault(func(op vfs.Op) error {
+			if op.Changes() && strings.Contains(op.Name, "archive.identity") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		p.runSlave()
+		testkit.Eventually(t, func() bool { return p.slave.store.Marks().Appended == p.master.store.Marks().Appended }, "the slave has the commit log")
+		conn, err := p.network.Dial(t.Context(), "tcp", "slave:10911")
+		require.NoError(t, err)
+		client := &testConn{Raw: remotingtest.NewRaw(t, conn), t: t}
+		minOffset := func() *protocol.Command { return client.call(protocol.GetMinOffset, "topic=T queueId=0", "") }
+		require.Equal(t, protocol.SystemBusy, minOffset().Code)
+
+		p.slaveDisk.SetFault(nil)
+		p.awaitInSync(1)
+		require.NoError(t, p.master.stop())
+		offset, _ := minOffset().Field("offset")
+		require.Equal(t, "0", offset)
 	})
 }

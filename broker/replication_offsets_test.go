@@ -74,12 +74,16 @@ func shortRetention(c *Config) { c.CommitLogFileSize, c.DeleteWhen, c.FileReserv
 
 // expire lets retention delete all messages of topic T on the master.
 func (p *virtualPair) expire() {
+	p.requestExpiry()
+	testkit.Eventually(p.t, func() bool { first, end, _ := p.master.store.QueueRange("T", 0); return first == end }, "T is empty")
+}
+
+func (p *virtualPair) requestExpiry() {
 	for range 3 {
 		p.mustCall(protocol.SendMessage, sendFields("Filler", ""), strings.Repeat("x", 3000))
 	}
 	time.Sleep(time.Minute) // retention starts after a delay
 	p.mustCall(protocol.DeleteExpiredCommitLog, "", "")
-	testkit.Eventually(p.t, func() bool { first, end, _ := p.master.store.QueueRange("T", 0); return first == end }, "T is empty")
 }
 
 func TestAStartAtTheLatestOffsetIsOnBothDisksBeforeTheResponse(t *testing.T) {
