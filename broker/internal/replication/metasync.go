@@ -192,12 +192,12 @@ func (s *slave) syncMetadata(ctx context.Context) error {
 // syncOnce runs one round of metadata replication: the tables if they are due, then the delay offsets and timer
 // checkpoint, even if a table has failed. complete reports whether those offsets were fetched.
 func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time) (complete bool, err error) {
+	versions, err := s.pollSameMaster(ctx, state)
+	if err != nil {
+		return false, err
+	}
 	var tablesErr error
 	if !start.Before(state.tablesDue) {
-		versions, err := s.pollSameMaster(ctx, state)
-		if err != nil {
-			return false, err
-		}
 		tablesErr = s.syncTables(ctx, &versions, state)
 		if errors.Is(tablesErr, errMasterUnverified) {
 			return false, tablesErr
@@ -248,33 +248,24 @@ var errMasterUnverified = errors.New("failed to verify the master")
 // syncTables replaces the changed tables, and puts the offsets into state.next. A failing table does not stop the
 // others, but the master's metadata version is acknowledged only if none fails.
 func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings, state *syncState) (failed error) {
+	var steps []func() error
 	for _, t := range s.tables {
-		version := master.Tables[t.code]
-		incomplete := t.code == protocol.AuthListUser && s.lacksPasswords.Load()
-		if !incomplete && version != "" && state.synced[t.code] == version+" "+t.version() {
-			continue
-		}
-		body, err := s.fetch(ctx, s.masterAddr(), s.changesRequest(t.code, state.synced[t.code]))
-		if rpc.Rejected(err, protocol.RequestCodeNotSupported) || t.optional && isUnsupported(err) {
-			continue // an older master does not serve this table
-		}
-		if err == nil {
-			err = t.replace(ctx, s.masterAddr(), body)
-		}
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", t.name, err))
-			delete(state.synced, t.code) // the table may be partly replaced, so fetch all of it next time
-			if _, err := s.pollSameMaster(ctx, state); err != nil {
-				return errors.Join(failed, fmt.Errorf("%w: %w", errMasterUnverified, err))
-			}
-			continue
-		}
-		state.synced[t.code] = version + " " + t.version()
+		steps = append(steps, func() error { return s.syncTable(ctx, t, master.Tables[t.code], state) })
 	}
-	failed = errors.Join(failed, s.dropDeletedQueues()) // messages of deleted topics may have been replicated since
-	failed = errors.Join(failed, s.syncStates(ctx, master))
-	if err := s.syncOffsets(ctx, master.Tables[protocol.GetAllConsumerOffset], &state.next); err != nil {
-		failed = errors.Join(failed, fmt.Errorf("offsets: %w", err))
+	steps = append(steps,
+		s.dropDeletedQueues, // messages of deleted topics may have been replicated since
+		func() error { return s.syncStates(ctx, master) },
+		func() error { return s.syncOffsets(ctx, master.Tables[protocol.GetAllConsumerOffset], &state.next) },
+	)
+	for _, step := range steps {
+		err := step()
+		if err == nil {
+			continue
+		}
+		failed = errors.Join(failed, err)
+		if _, err := s.pollSameMaster(ctx, state); err != nil {
+			return errors.Join(failed, fmt.Errorf("%w: %w", errMasterUnverified, err))
+		}
 	}
 	if failed == nil {
 		state.next.version.valid, state.next.version.metadata = true, master.Change
@@ -282,17 +273,38 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 	return failed
 }
 
+// syncTable replaces a table, unless it is unchanged on both sides.
+func (s *slave) syncTable(ctx context.Context, t replicatedTable, version string, state *syncState) error {
+	incomplete := t.code == protocol.AuthListUser && s.lacksPasswords.Load()
+	if !incomplete && version != "" && state.synced[t.code] == version+" "+t.version() {
+		return nil
+	}
+	body, err := s.fetch(ctx, s.masterAddr(), s.changesRequest(t.code, state.synced[t.code]))
+	if rpc.Rejected(err, protocol.RequestCodeNotSupported) || (t.optional && isUnsupported(err)) {
+		return nil // an older master does not serve this table
+	}
+	if err == nil {
+		err = t.replace(ctx, s.masterAddr(), body)
+	}
+	if err != nil {
+		delete(state.synced, t.code) // the table may be partly replaced, so fetch all of it next time
+		return fmt.Errorf("%s: %w", t.name, err)
+	}
+	state.synced[t.code] = version + " " + t.version()
+	return nil
+}
+
 // syncOffsets puts the master's consumer offsets into next, unless they are unchanged on both sides.
 func (s *slave) syncOffsets(ctx context.Context, version string, next *progress) error {
 	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || len(s.Offsets.Ahead(new(meta.Committed))) > 0 {
 		offsets, err := s.fetchOffsets(ctx, s.masterAddr())
 		if err != nil {
-			return err
+			return fmt.Errorf("offsets: %w", err)
 		}
 		s.Offsets.Introduce(offsets)
 		s.pending.refetch.Store(false)
 		if err := s.pushOffsets(ctx, offsets); err != nil {
-			return err
+			return fmt.Errorf("offsets: %w", err)
 		}
 		next.offsets = offsets
 	}

@@ -57,14 +57,58 @@ func (m *restartingMaster) Call(_ context.Context, _ string, req *protocol.Comma
 }
 
 func TestASlaveFetchesNothingFromAMasterThatRestartsDuringASync(t *testing.T) {
+	for _, failing := range []int32{protocol.GetAllTopicConfig, protocol.GetAllConsumerOffset} {
+		m, err := openManager(t, vfs.NewMem(), Config{}, nil)
+		require.NoError(t, err)
+		master := new(restartingMaster)
+		m.Cluster = master
+		s := newSlave(m.node)
+		s.open()
+		s.strictMaster.Store(new(false))
+		if failing == protocol.GetAllConsumerOffset {
+			s.tables = nil
+		}
+		state := &syncState{synced: map[int32]string{}}
+		for range 2 {
+			_, err = s.syncOnce(t.Context(), state, s.Clock.Now())
+			require.ErrorContains(t, err, "the master has restarted")
+			require.Equal(t, []int32{failing}, master.requests)
+			state.tablesDue = s.Clock.Now().Add(MaxTableInterval) // the next round is only for the progress
+		}
+	}
+}
+
+// emptyMaster has no records and no leases.
+type emptyMaster struct{ partialMaster }
+
+func (m emptyMaster) Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error) {
+	if req.Code == protocol.GetAllDelayOffset {
+		return &protocol.Command{Body: []byte("{}")}, nil
+	}
+	return m.partialMaster.Call(ctx, addr, req)
+}
+
+func TestASlaveAppliesNoLeasesOfAnotherEmptyStore(t *testing.T) {
 	m, err := openManager(t, vfs.NewMem(), Config{}, nil)
 	require.NoError(t, err)
-	master := new(restartingMaster)
-	m.Cluster = master
-	s := newSlave(m.node)
+	applied := 0
+	m.Cluster = emptyMaster{}
+	m.features = Features{{Name: "locks", Leases: &Leases{Apply: func([]byte, int64) error {
+		applied++
+		return nil
+	}}}}
+	s, host := newSlave(m.node), netip.MustParseAddrPort("127.0.0.1:10911")
 	s.open()
-	s.strictMaster.Store(new(false))
-	_, err = s.syncOnce(t.Context(), &syncState{synced: map[int32]string{}}, s.Clock.Now())
-	require.ErrorContains(t, err, "the master has restarted")
-	require.Equal(t, []int32{protocol.GetAllTopicConfig}, master.requests)
+	require.NoError(t, s.syncProgress(t.Context(), new(progress)))
+	require.Equal(t, 1, applied)
+
+	s.resetProgress()
+	require.ErrorIs(t, s.syncProgress(t.Context(), new(progress)), errMasterUnverified)
+	require.Equal(t, 1, applied, "the round began during an earlier HA connection")
+
+	_, err = m.store.Put(&message.Message{Topic: "T", Body: []byte("x"), BornHost: host, StoreHost: host})
+	require.NoError(t, err)
+	<-m.visible
+	require.ErrorIs(t, s.syncProgress(t.Context(), &progress{generation: 1}), errMasterUnverified)
+	require.Equal(t, 1, applied, "the master lacks this slave's records")
 }

@@ -159,9 +159,17 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	}
 	p.offsets, p.generation, p.version = next.offsets, next.generation, next.version
 	p.fetchedAt = s.Clock.Now()
+	hadRecords := s.maxOffset() > 0
 	end, err := s.fetchMasterOffset(ctx)
 	if err != nil {
 		return err
+	}
+	if p.generation != s.pending.generation.Load() {
+		s.syncNow.Notify()
+		return fmt.Errorf("%w: this slave has reconnected during the sync", errMasterUnverified)
+	}
+	if end == 0 && hadRecords {
+		return fmt.Errorf("%w: its commit log is empty, or it rejects GET_BROKER_RUNTIME_INFO", errMasterUnverified)
 	}
 	s.noteMasterKind(&p)
 	if end == 0 {
