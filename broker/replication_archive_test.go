@@ -88,35 +88,71 @@ func TestArchivedOffsetsWaitForThePopsOfAnActingMaster(t *testing.T) {
 	})
 }
 
-func TestANewSlaveReportsNoOffsetsUntilItKnowsTheArchive(t *testing.T) {
+func (p *virtualPair) callSlave(code int32, fields string) *protocol.Command {
+	conn, err := p.network.Dial(p.t.Context(), "tcp", "slave:10911")
+	require.NoError(p.t, err)
+	return (&testConn{Raw: remotingtest.NewRaw(p.t, conn), t: p.t}).call(code, fields, "")
+}
+
+func TestASlaveWithAnEmptyStoreRejectsLookups(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, func(c *Config) {
-			shortRetention(c)
-			c.ArchiveReservedTime = 1000
-		})
-		p.requestExpiry()
-		testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
+		const fields = "topic=T queueId=0 timestamp=9000000000000"
+		p := newSyncPair(t, func(*Config) {})
 		p.send("T", 1)
+		want, _ := p.mustCall(protocol.GetMaxOffset, fields, "").Field("offset")
 		require.NoError(t, p.slave.stop())
 		p.slaveDisk = vfs.NewMem()
-		p.slaveDisk.SetFault(func(op vfs.Op) error {
-			if op.Changes() && strings.Contains(op.Name, "archive.identity") {
-				return syscall.EIO
-			}
-			return nil
-		})
+		p.rejected.Store(protocol.GetAllTopicConfig) // the slave does not connect
 		p.runSlave()
-		testkit.Eventually(t, func() bool { return p.slave.store.Marks().Appended == p.master.store.Marks().Appended }, "the slave has the commit log")
-		conn, err := p.network.Dial(t.Context(), "tcp", "slave:10911")
-		require.NoError(t, err)
-		client := &testConn{Raw: remotingtest.NewRaw(t, conn), t: t}
-		minOffset := func() *protocol.Command { return client.call(protocol.GetMinOffset, "topic=T queueId=0", "") }
-		require.Equal(t, protocol.SystemBusy, minOffset().Code)
+		for _, code := range []int32{protocol.SearchOffsetByTimestamp, protocol.GetMinOffset, protocol.GetMaxOffset} {
+			require.Equal(t, protocol.SystemBusy, p.callSlave(code, fields).Code)
+		}
 
-		p.slaveDisk.SetFault(nil)
-		p.awaitInSync(1)
-		require.NoError(t, p.master.stop())
-		offset, _ := minOffset().Field("offset")
-		require.Equal(t, "0", offset)
+		p.rejected.Store(0)
+		testkit.Eventually(t, func() bool { return p.callSlave(protocol.GetMaxOffset, fields).Code == protocol.Success }, "the slave has caught up")
+		offset, _ := p.callSlave(protocol.GetMaxOffset, fields).Field("offset")
+		require.Equal(t, want, offset)
 	})
+}
+
+func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
+	// Each fault stops the slave at another step: before it saves the master's state, and before it records the master's objects.
+	for _, file := range []string{"archive.identity", "archive.catalog"} {
+		t.Run(file, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := newSyncPair(t, func(c *Config) {
+					shortRetention(c)
+					c.ArchiveReservedTime = 1000
+				})
+				p.requestExpiry()
+				testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
+				p.send("T", 1)
+				require.NoError(t, p.slave.stop())
+				p.slaveDisk = vfs.NewMem()
+				p.slaveDisk.SetFault(func(op vfs.Op) error {
+					if op.Changes() && (strings.Contains(op.Name, file) || strings.Contains(op.Name+"/", "/archive/")) {
+						return syscall.EIO
+					}
+					return nil
+				})
+				p.runSlave()
+				requireNoSkip := func(when string) {
+					time.Sleep(61 * time.Second) // a new slave rejects lookups for a minute
+					offset, _ := p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Field("offset")
+					require.Equal(t, "0", offset, when)
+				}
+				requireNoSkip("while the disk fails")
+
+				_ = p.slave.stop() // it may report the fault
+				p.slaveDisk.SetFault(nil)
+				p.rejected.Store(protocol.GetAllTopicConfig) // the slave does not connect
+				p.runSlave()
+				requireNoSkip("after a restart without the master")
+
+				p.rejected.Store(0)
+				testkit.Eventually(t, func() bool { return p.slave.store.Marks().Min > 0 && p.slave.archive.Known() }, "the slave has the archive")
+				requireNoSkip("with the archive")
+			})
+		})
+	}
 }

@@ -26,7 +26,8 @@ type State struct {
 	InUse func() bool
 	// Serve responds on a master to a request of Follow.
 	Serve func(ctx context.Context, request string) ([]byte, error)
-	// Follow runs after each sync of the tables. It may keep master, which is nil if the master does not use the feature.
+	// Follow runs after each sync of the tables, and before a new slave's first record if that is not the master's first.
+	// It may keep master, which is nil if the master does not use the feature.
 	Follow func(ctx context.Context, master func(ctx context.Context, request string) ([]byte, error)) error
 	// CheckInSync fails while the slave lacks data that it would need as master. It must not block.
 	CheckInSync func() error
@@ -77,6 +78,20 @@ func (m *Manager) serveState(ctx context.Context, c *remoting.Call, _ *protocol.
 	return nil, nil
 }
 
+// announceLateJoin runs before a slave with an empty commit log replicates one that does not start at 0. The master then waits
+// for the slave's metadata version, and the slave has saved what precedes its first record.
+func (s *slave) announceLateJoin(ctx context.Context) error {
+	master, err := s.reportVersion(ctx, 0)
+	if err != nil {
+		return err
+	}
+	err = s.syncStates(ctx, &master)
+	if isUnsupported(err) { // a missing permission must not stop the commit log, and the metadata sync reports it
+		return nil
+	}
+	return err
+}
+
 func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings) (failed error) {
 	inUse := strings.Split(master.Tables[protocol.ExchangeBrokerHAInfo], ",")
 	for _, f := range s.features {
@@ -84,13 +99,14 @@ func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings)
 			continue
 		}
 		call := func(ctx context.Context, text string) ([]byte, error) {
-			if !s.canSync() {
+			if !s.canSync() && s.maxOffset() > 0 {
 				return nil, errors.New("this slave is not connected to its master")
 			}
 			req := request(protocol.ExchangeBrokerHAInfo)
 			req.SetField(featureField, f.Name)
 			req.SetField(featureRequestField, text)
-			return s.callChunked(ctx, s.masterAddr(), req)
+			body, err := s.callChunked(ctx, s.masterAddr(), req)
+			return body, awayUnlessRejected(err)
 		}
 		if !slices.Contains(inUse, f.Name) {
 			call = nil

@@ -86,6 +86,9 @@ func (s *slave) open() {
 	d.Begin = func(ctx context.Context) (int64, error) {
 		s.haConn.Store(nil)
 		start, err := connect(ctx)
+		if err == nil && start > ha.WholeLog {
+			err = s.announceLateJoin(ctx)
+		}
 		if err == nil {
 			err = s.restoreUndeletedTopics(ctx)
 		}
@@ -244,9 +247,6 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	}
 	start, err := s.checkCommitLog(ctx, s.masterAddr(), s.client.NoteMasterEnd)
 	s.reportIfAheadOfSuccessor(err)
-	if err == nil && start > ha.WholeLog { // so that the master does not count this slave as in sync without the queue ends
-		_, err = s.reportVersion(ctx, 0)
-	}
 	if err == nil && s.masterAddr() != "" {
 		err = s.syncLeasesBeforeLog(ctx)
 	}

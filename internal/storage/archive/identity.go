@@ -43,6 +43,8 @@ type identity struct {
 	MovedFrom string `json:"movedFrom,omitempty"`
 	// Slave says that the store has followed a master from this Home, and has written no manifest as master since.
 	Slave bool `json:"slave,omitempty"`
+	// MasterArchives says that a master of this store has announced an archive.
+	MasterArchives bool `json:"masterArchives,omitempty"`
 
 	Complete bool             `json:"complete,omitempty"`      // this replica has its master's objects
 	Deleted  map[string]int64 `json:"deletedTopics,omitempty"` // tombstones.go
@@ -87,6 +89,9 @@ func (id *identity) own(location string, e epoch) {
 	owned[location] = e
 	id.Owned = owned
 }
+
+// awaitsObjects reports whether this slave's master may have objects that the catalog lacks.
+func (id *identity) awaitsObjects() bool { return id.MasterArchives && !id.Complete }
 
 func (id *identity) markAsCopy() { id.Copy, id.Epochs, id.Owned = true, nil, nil }
 

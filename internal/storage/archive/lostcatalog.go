@@ -25,7 +25,7 @@ func (a *Archive) mayHaveObjects() bool {
 			return true
 		}
 	}
-	return a.hadObjects()
+	return a.hadObjects() || a.identity.get().awaitsObjects()
 }
 
 // hadObjects does not depend on the catalog.

@@ -60,7 +60,11 @@ func (c *claim) hasNewest() bool {
 
 // Lead must be called on a master before its first append.
 func (a *Archive) Lead() {
-	a.owner.masterFrom = a.log.Bounds().End
+	bounds := a.log.Bounds()
+	a.owner.masterFrom = bounds.End
+	if bounds.Start > 0 && a.identity.get().awaitsObjects() {
+		a.deps.Log.Error().Msg("this slave was promoted before it had its master's archive objects; consumers may miss archived messages")
+	}
 	a.identity.set(func(id *identity) { id.Complete = true })
 }
 

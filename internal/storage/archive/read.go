@@ -34,6 +34,7 @@ func (a *Archive) inspect(q Queue, read func(spans spanList)) (incomplete error)
 		return nil
 	}
 	hasSpans, complete, trusted := a.catalog.has(q)
+	complete = complete && !a.identity.get().awaitsObjects()
 	if !hasSpans && complete {
 		return nil
 	}
@@ -53,6 +54,8 @@ func (a *Archive) inspect(q Queue, read func(spans spanList)) (incomplete error)
 func (a *Archive) whyIncomplete() error {
 	if _, err := a.health.failure(); err != nil {
 		return unavailable("%w", err)
+	} else if a.identity.get().awaitsObjects() {
+		return unavailable("this slave does not have its master's objects yet")
 	} else if a.catalog.isListed() {
 		return unavailable("an object is missing or unreadable; see the Broker's log")
 	} else if a.catalog.hasForeign() {
@@ -95,7 +98,7 @@ func (a *Archive) Known() bool {
 		return true
 	}
 	_, complete, _ := a.catalog.has(Queue{LogStart: a.log.Bounds().Start})
-	return complete
+	return complete && !a.identity.get().awaitsObjects()
 }
 
 // Start returns a commit log offset that no archived record precedes. The tombstones after it are still needed.

@@ -6,6 +6,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,9 +189,11 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		}
 		return nil
 	}
+	a.identity.set(func(id *identity) { id.MasterArchives = true })
 	master := &peer{call: call}
 	if err := master.fetch(ctx, peerRequest{Kind: requestState}, &master.masterState); err != nil {
-		return err
+		a.inUse.CompareAndSwap(false, a.identity.get().awaitsObjects())
+		return cmp.Or(a.identity.save(), err)
 	}
 	before, sameBucket := a.identity.get(), master.Shared && master.Location == a.cfg.Location
 	a.identity.set(func(id *identity) {
@@ -207,7 +210,8 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 	if err := a.identity.save(); err != nil {
 		return err
 	}
-	a.inUse.CompareAndSwap(false, !master.Shared)
+	lacksObjects := a.identity.get().awaitsObjects() && master.Oldest < master.LogStart
+	a.inUse.CompareAndSwap(false, !master.Shared || lacksObjects)
 	a.replica.legacyMaster.Store(false)
 	previous := a.replica.master.Swap(master)
 	if previous == nil || previous.Owner != master.Owner || before.newest() != a.identity.get().newest() || !before.Complete {
@@ -220,7 +224,9 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 func (a *Archive) CheckInSync() error {
 	master, bounds := a.replica.master.Load(), a.log.Bounds()
 	switch {
-	case master == nil || master.ReadOnly || a.identity.get().Complete:
+	case master == nil || a.identity.get().Complete:
+		return nil
+	case master.ReadOnly && (bounds.Start > 0 || bounds.End == 0): // it serves no objects until a takeover, and sends must not wait for that
 		return nil
 	case bounds.End == 0 && master.LogStart == 0:
 		return nil
