@@ -94,27 +94,6 @@ func (p *virtualPair) callSlave(code int32, fields string) *protocol.Command {
 	return (&testConn{Raw: remotingtest.NewRaw(p.t, conn), t: p.t}).call(code, fields, "")
 }
 
-func TestASlaveWithAnEmptyStoreRejectsLookups(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		const fields = "topic=T queueId=0 timestamp=9000000000000"
-		p := newSyncPair(t, func(*Config) {})
-		p.send("T", 1)
-		want, _ := p.mustCall(protocol.GetMaxOffset, fields, "").Field("offset")
-		require.NoError(t, p.slave.stop())
-		p.slaveDisk = vfs.NewMem()
-		p.rejected.Store(protocol.GetAllTopicConfig) // the slave does not connect
-		p.runSlave()
-		for _, code := range []int32{protocol.SearchOffsetByTimestamp, protocol.GetMinOffset, protocol.GetMaxOffset} {
-			require.Equal(t, protocol.SystemBusy, p.callSlave(code, fields).Code)
-		}
-
-		p.rejected.Store(0)
-		testkit.Eventually(t, func() bool { return p.callSlave(protocol.GetMaxOffset, fields).Code == protocol.Success }, "the slave has caught up")
-		offset, _ := p.callSlave(protocol.GetMaxOffset, fields).Field("offset")
-		require.Equal(t, want, offset)
-	})
-}
-
 func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
 	// Each fault stops the slave at another step: before it saves the master's state, and before it records the master's objects.
 	for _, file := range []string{"archive.identity", "archive.catalog"} {
@@ -136,6 +115,10 @@ func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
 					return nil
 				})
 				p.runSlave()
+				if file == "archive.catalog" {
+					testkit.Eventually(t, func() bool { return p.slave.store.Marks().Min > 0 }, "the slave has records")
+					require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Code)
+				}
 				requireNoSkip := func(when string) {
 					time.Sleep(61 * time.Second) // a new slave rejects lookups for a minute
 					offset, _ := p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Field("offset")

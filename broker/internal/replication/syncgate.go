@@ -131,13 +131,14 @@ func (m *Manager) checkInSync(ctx context.Context) error {
 }
 
 // MayLackMessages reports whether this is a slave outside the sync state set of an elected master, or a new slave of a static
-// master that has not caught up yet.
+// master that has yet to learn what precedes its commit log, such as archived messages.
 func (m *Manager) MayLackMessages() bool {
 	if m.slave == nil {
 		return false
 	}
 	if m.epoch == nil {
-		return m.startOffset == 0 && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
+		joinedLate := m.startOffset == 0 && m.store.Marks().Min > 0
+		return joinedLate && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
 	}
 	state, _, _ := m.epoch.voter.Look()
 	return !slices.Contains(state.InSync, m.epoch.self)
