@@ -87,9 +87,9 @@ race_flags() {
 	export CGO_ENABLED=1 GOFLAGS="$GOFLAGS -race -toolexec=nice" GOMEMLIMIT=3GiB GORACE=atexit_sleep_ms=0
 }
 
-# race_tests REPORT PACKAGES: runs the short tests of the packages with the race detector.
+# race_tests REPORT PACKAGES [SKIP]: runs the short tests of the packages with the race detector.
 race_tests() {
-	slow=$(grep '^Test' .ci/race-skip.txt | paste -s -d '|' -)
+	slow=$(grep '^Test' .ci/race-skip.txt | paste -s -d '|' -)${3:+|$3}
 	detect() { tests "$1" pkgname "$2" -skip "^($slow)\$" -short -p 3 -parallel 4; }
 	detect "$1" "$2" && return
 	repeat=$(aborted "$results/$1.json") || return 1
@@ -97,9 +97,10 @@ race_tests() {
 	detect "$1.repeated" "$repeat"
 }
 
+# To keep CI short, this leaves two tests of large inputs to the part race.
 part_race_concurrent() {
 	race_flags
-	race_tests race-concurrent "$*"
+	race_tests race-concurrent "$*" 'TestASlaveFetchesOnlyTheChangesOfLargeTables|TestEveryClientReadsEveryCompressedBody'
 }
 
 # conformance/hostile adds a NameServer and a Broker under malformed traffic.
