@@ -28,13 +28,18 @@ type Chunk struct {
 	ends  *partKey // the block whose end the chunk reaches, if any
 }
 
+// has is catalog.has, except that a slave's catalog is not complete before it has the master's objects.
+func (a *Archive) has(q Queue) (spans, complete, trusted bool) {
+	spans, complete, trusted = a.catalog.has(q)
+	return spans, complete && !a.identity.get().awaitsObjects(), trusted
+}
+
 // inspect calls read with a queue's spans, and returns an error if the queue may have others.
 func (a *Archive) inspect(q Queue, read func(spans spanList)) (incomplete error) {
 	if q.First == 0 {
 		return nil
 	}
-	hasSpans, complete, trusted := a.catalog.has(q)
-	complete = complete && !a.identity.get().awaitsObjects()
+	hasSpans, complete, trusted := a.has(q)
 	if !hasSpans && complete {
 		return nil
 	}
@@ -97,8 +102,8 @@ func (a *Archive) Known() bool {
 	if !a.InUse() {
 		return true
 	}
-	_, complete, _ := a.catalog.has(Queue{LogStart: a.log.Bounds().Start})
-	return complete && !a.identity.get().awaitsObjects()
+	_, complete, _ := a.has(Queue{LogStart: a.log.Bounds().Start})
+	return complete
 }
 
 // Start returns a commit log offset that no archived record precedes. The tombstones after it are still needed.
