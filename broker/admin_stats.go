@@ -29,6 +29,7 @@ func (b *Broker) brokerRuntimeInfo(ctx context.Context, c *remoting.Call, _ *pro
 	b.monitor.RuntimeInfo(table)
 	maps.Copy(table, b.runtimeLanes())
 	maps.Copy(table, b.dedup.RuntimeStats())
+	b.replication.AddFeaturesInUse(c)
 	if err := b.addDiagnostics(c, table); err != nil {
 		return nil, err
 	}

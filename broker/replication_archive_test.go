@@ -16,6 +16,7 @@ import (
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
+	"rocketd/store"
 	"rocketd/vfs"
 )
 
@@ -94,46 +95,101 @@ func (p *virtualPair) callSlave(code int32, fields string) *protocol.Command {
 	return (&testConn{Raw: remotingtest.NewRaw(p.t, conn), t: p.t}).call(code, fields, "")
 }
 
+// newPairWithoutSlave returns a master that has the first messages of T only in its archive, and an empty disk for a slave.
+func newPairWithoutSlave(t *testing.T) *virtualPair {
+	p := newSyncPair(t, func(c *Config) {
+		shortRetention(c)
+		c.ArchiveReservedTime = 1000
+	})
+	p.requestExpiry()
+	testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
+	p.send("T", 1)
+	require.NoError(t, p.slave.stop())
+	p.slaveDisk = vfs.NewMem()
+	return p
+}
+
+// failSlaveArchive makes the slave's writes to its objects and to one file fail.
+func (p *virtualPair) failSlaveArchive(file string) {
+	p.slaveDisk.SetFault(func(op vfs.Op) error {
+		if op.Changes() && (strings.Contains(op.Name, file) || strings.Contains(op.Name+"/", "/archive/")) {
+			return syscall.EIO
+		}
+		return nil
+	})
+}
+
+func (p *virtualPair) slaveMinOffset() string {
+	offset, _ := p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Field("offset")
+	return offset
+}
+
+func (p *virtualPair) awaitSlaveRecords() {
+	p.t.Helper()
+	testkit.Eventually(p.t, func() bool { return p.slave.store.Marks().Min > 0 }, "the slave has records")
+}
+
+func TestANewSlaveRejectsLookupsUntilItHasTheArchive(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutSlave(t)
+		p.failSlaveArchive("archive.catalog")
+		started := time.Now()
+		p.runSlave()
+		p.awaitSlaveRecords()
+		require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Code)
+
+		p.slaveDisk.SetFault(nil)
+		p.awaitInSync(1)
+		require.NoError(t, p.master.stop())
+		require.Equal(t, "0", p.slaveMinOffset())
+		require.Less(t, time.Since(started), time.Minute, "the rejection ends after a minute in any case")
+	})
+}
+
 func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
-	// Each fault stops the slave at another step: before it saves the master's state, and before it records the master's objects.
-	for _, file := range []string{"archive.identity", "archive.catalog"} {
-		t.Run(file, func(t *testing.T) {
+	for name, startSlave := range map[string]func(p *virtualPair){
+		"it cannot save the master's state": func(p *virtualPair) {
+			p.failSlaveArchive("archive.identity")
+			p.runSlave()
+		},
+		"it cannot save the master's objects": func(p *virtualPair) {
+			p.failSlaveArchive("archive.catalog")
+			p.runSlave()
+			p.awaitSlaveRecords()
+		},
+		"it may not poll the metadata version": func(p *virtualPair) {
+			p.denied.Store(protocol.ExchangeBrokerHAInfo)
+			p.runSlave()
+			p.awaitSlaveRecords()
+		},
+		"it has only haMasterAddress": func(p *virtualPair) {
+			p.slave = p.run(p.slaveDisk, func(c *Config) {
+				c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave"
+				c.HAMasterAddress = "0.0.0.0:10912"
+			})
+			testkit.Eventually(p.t, func() bool { return strings.Contains(p.logs.String(), "below the master's min offset") }, "the master rejects it")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
-				p := newSyncPair(t, func(c *Config) {
-					shortRetention(c)
-					c.ArchiveReservedTime = 1000
-				})
-				p.requestExpiry()
-				testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
-				p.send("T", 1)
-				require.NoError(t, p.slave.stop())
-				p.slaveDisk = vfs.NewMem()
-				p.slaveDisk.SetFault(func(op vfs.Op) error {
-					if op.Changes() && (strings.Contains(op.Name, file) || strings.Contains(op.Name+"/", "/archive/")) {
-						return syscall.EIO
-					}
-					return nil
-				})
-				p.runSlave()
-				if file == "archive.catalog" {
-					testkit.Eventually(t, func() bool { return p.slave.store.Marks().Min > 0 }, "the slave has records")
-					require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Code)
-				}
+				p := newPairWithoutSlave(t)
+				startSlave(p)
 				requireNoSkip := func(when string) {
 					time.Sleep(61 * time.Second) // a new slave rejects lookups for a minute
-					offset, _ := p.callSlave(protocol.GetMinOffset, "topic=T queueId=0").Field("offset")
-					require.Equal(t, "0", offset, when)
+					require.Equal(t, "0", p.slaveMinOffset(), when)
 				}
-				requireNoSkip("while the disk fails")
+				requireNoSkip("during the fault")
 
 				_ = p.slave.stop() // it may report the fault
 				p.slaveDisk.SetFault(nil)
+				p.denied.Store(0)
 				p.rejected.Store(protocol.GetAllTopicConfig) // the slave does not connect
 				p.runSlave()
 				requireNoSkip("after a restart without the master")
 
 				p.rejected.Store(0)
-				testkit.Eventually(t, func() bool { return p.slave.store.Marks().Min > 0 && p.slave.archive.Known() }, "the slave has the archive")
+				p.awaitInSync(1)
+				require.True(t, p.slave.archive.Known(), "a slave without its objects is not in sync")
 				requireNoSkip("with the archive")
 			})
 		})

@@ -38,6 +38,7 @@ type pair struct {
 	busy                  atomic.Bool  // the master rejects VIEW_MESSAGE_BY_ID with SYSTEM_BUSY
 	oldRelease            atomic.Bool  // the master acts like an earlier release, which does not report metadata versions
 	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
+	denied                atomic.Int32 // a request code that the master rejects with NO_PERMISSION
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 }
@@ -75,6 +76,8 @@ func (p *pair) count(_ context.Context, c *remoting.Call) error {
 	switch code := c.Request().Code; {
 	case code == p.rejected.Load():
 		return protocol.Errorf(protocol.SystemBusy, "too many requests")
+	case code == p.denied.Load():
+		return protocol.Errorf(protocol.NoPermission, "no permission")
 	case code == protocol.GetBrokerRuntimeInfo:
 		p.rounds.Add(1)
 	case code == protocol.GetAllTopicConfig, code == protocol.GetAllSubscriptionGroupConfig, code == protocol.GetAllMessageRequestMode, code == protocol.GetAllConsumerOffset:

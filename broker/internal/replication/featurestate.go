@@ -19,6 +19,7 @@ import (
 const (
 	featureField        = "feature"
 	featureRequestField = "featureRequest"
+	featuresInUseField  = "featuresInUse" // of GET_BROKER_RUNTIME_INFO
 )
 
 // State is metadata that a slave must have saved before it confirms a metadata version. All fields are required.
@@ -33,17 +34,42 @@ type State struct {
 	CheckInSync func() error
 }
 
-// announceStates adds the names of the features whose State is in use to the versions of the tables.
-func (fs Features) announceStates(tables map[int32]string) {
+// statesInUse returns the comma-separated names of the features whose State is in use.
+func (fs Features) statesInUse() string {
 	var names []string
 	for _, f := range fs {
 		if f.State != nil && f.State.InUse() {
 			names = append(names, f.Name)
 		}
 	}
-	if len(names) > 0 {
-		tables[protocol.ExchangeBrokerHAInfo] = strings.Join(names, ",")
+	return strings.Join(names, ",")
+}
+
+// announceStates adds statesInUse to the versions of the tables.
+func (fs Features) announceStates(tables map[int32]string) {
+	if names := fs.statesInUse(); names != "" {
+		tables[protocol.ExchangeBrokerHAInfo] = names
 	}
+}
+
+// AddFeaturesInUse responds to fetchFeaturesInUse.
+func (m *Manager) AddFeaturesInUse(c *remoting.Call) {
+	if _, requested := c.Request().Field(featuresInUseField); requested {
+		c.SetField(featuresInUseField, m.features.statesInUse())
+	}
+}
+
+// fetchFeaturesInUse replaces the version poll of a slave whose account may only read. Such a slave would otherwise take its
+// master for one without an archive.
+func (s *slave) fetchFeaturesInUse(ctx context.Context) (protocol.MasterSettings, error) {
+	req := request(protocol.GetBrokerRuntimeInfo)
+	req.SetField(featuresInUseField, "1")
+	resp, err := s.Cluster.Call(ctx, s.masterAddr(), req)
+	if err != nil {
+		return protocol.MasterSettings{}, awayUnlessRejected(err)
+	}
+	names, _ := resp.Field(featuresInUseField)
+	return protocol.MasterSettings{Tables: map[int32]string{protocol.ExchangeBrokerHAInfo: names}}, nil
 }
 
 func isStateRequest(req *protocol.Command) bool {

@@ -377,7 +377,7 @@ func (s *slave) reportVersion(ctx context.Context, wait time.Duration) (protocol
 }
 
 // pollVersion returns the master's metadata versions. If the master responds with any error code but SYSTEM_BUSY, for
-// example because it does not support the request, the result is the zero value and no error.
+// example because it does not support the request, it returns no versions and no error.
 func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) (master protocol.MasterSettings, err error) {
 	req := protocol.NewRequest(protocol.ExchangeBrokerHAInfo, &protocol.HAInfo{})
 	rpc.SetBrokerName(req, s.cfg.BrokerName)
@@ -386,6 +386,9 @@ func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) 
 		return master, err
 	}
 	body, err := s.fetch(ctx, s.masterAddr(), req)
+	if rpc.Rejected(err, protocol.NoPermission) {
+		master, err = s.fetchFeaturesInUse(ctx)
+	}
 	switch {
 	case isUnsupported(err):
 		return master, nil

@@ -247,10 +247,15 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	}
 	start, err := s.checkCommitLog(ctx, s.masterAddr(), s.client.NoteMasterEnd)
 	s.reportIfAheadOfSuccessor(err)
-	if err == nil && s.masterAddr() != "" {
-		err = s.syncLeasesBeforeLog(ctx)
+	if err != nil || s.masterAddr() == "" {
+		return start, err
 	}
-	return start, err
+	if s.features.checkInSync() != nil { // the master counts a slave that has reported no version as in sync
+		if _, err := s.reportVersion(ctx, 0); err != nil {
+			return 0, err
+		}
+	}
+	return start, s.syncLeasesBeforeLog(ctx)
 }
 
 // followElected makes the HA client replicate from the master of the epoch, at haAddr.

@@ -224,6 +224,8 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 func (a *Archive) CheckInSync() error {
 	master, bounds := a.replica.master.Load(), a.log.Bounds()
 	switch {
+	case master == nil && a.identity.get().awaitsObjects(): // it has restarted
+		return errors.New("this slave does not have its master's objects yet")
 	case master == nil || a.identity.get().Complete:
 		return nil
 	case master.ReadOnly && (bounds.Start > 0 || bounds.End == 0): // it serves no objects until a takeover, and sends must not wait for that
