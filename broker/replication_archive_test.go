@@ -162,6 +162,14 @@ func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
 			p.runSlave()
 			p.awaitSlaveRecords()
 		},
+		"its account is disabled for a while": func(p *virtualPair) {
+			p.denied.Store(protocol.ExchangeBrokerHAInfo)
+			p.runSlave()
+			p.awaitSlaveRecords()
+			p.accountDisabled.Store(true)
+			time.Sleep(time.Minute)
+			p.accountDisabled.Store(false)
+		},
 		"it has only haMasterAddress": func(p *virtualPair) {
 			p.slave = p.run(p.slaveDisk, func(c *Config) {
 				c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave"
@@ -194,4 +202,32 @@ func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlaveThatHasTheArchiveSyncsWithAReadOnlyAccount(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutSlave(t)
+		p.runSlave()
+		p.awaitInSync(1)
+		require.NoError(t, p.slave.stop())
+		p.denied.Store(protocol.ExchangeBrokerHAInfo)
+		p.runSlave()
+		testkit.Eventually(t, func() bool { return p.slave.replication.CheckStartOffsets() == nil }, "a metadata sync succeeds")
+		require.Equal(t, "0", p.slaveMinOffset())
+	})
+}
+
+func TestASlaveThatFailsToJoinLeavesAnotherOnItsHostInSync(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutSlave(t)
+		healthy := p.run(vfs.NewMem(), func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 2, store.Slave, "second" })
+		healthy.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
+		p.awaitInSync(1)
+		p.failSlaveArchive("archive.identity")
+		p.runSlave()
+		time.Sleep(10 * time.Second)
+		p.awaitInSync(1)
+		p.send("T", 1)
+		p.slaveDisk.SetFault(nil)
+	})
 }

@@ -39,6 +39,7 @@ type pair struct {
 	oldRelease            atomic.Bool  // the master acts like an earlier release, which does not report metadata versions
 	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
 	denied                atomic.Int32 // a request code that the master rejects with NO_PERMISSION
+	accountDisabled       atomic.Bool  // the master rejects all requests with NO_PERMISSION
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 }
@@ -76,7 +77,7 @@ func (p *pair) count(_ context.Context, c *remoting.Call) error {
 	switch code := c.Request().Code; {
 	case code == p.rejected.Load():
 		return protocol.Errorf(protocol.SystemBusy, "too many requests")
-	case code == p.denied.Load():
+	case code == p.denied.Load(), p.accountDisabled.Load():
 		return protocol.Errorf(protocol.NoPermission, "no permission")
 	case code == protocol.GetBrokerRuntimeInfo:
 		p.rounds.Add(1)

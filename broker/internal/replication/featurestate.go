@@ -59,17 +59,16 @@ func (m *Manager) AddFeaturesInUse(c *remoting.Call) {
 	}
 }
 
-// fetchFeaturesInUse replaces the version poll of a slave whose account may only read. Such a slave would otherwise take its
-// master for one without an archive.
-func (s *slave) fetchFeaturesInUse(ctx context.Context) (protocol.MasterSettings, error) {
+// fetchFeaturesInUse returns the statesInUse of a master that reports no versions, as it does to an account that may only read.
+func (s *slave) fetchFeaturesInUse(ctx context.Context) (string, error) {
 	req := request(protocol.GetBrokerRuntimeInfo)
 	req.SetField(featuresInUseField, "1")
 	resp, err := s.Cluster.Call(ctx, s.masterAddr(), req)
 	if err != nil {
-		return protocol.MasterSettings{}, awayUnlessRejected(err)
+		return "", awayUnlessRejected(err)
 	}
 	names, _ := resp.Field(featuresInUseField)
-	return protocol.MasterSettings{Tables: map[int32]string{protocol.ExchangeBrokerHAInfo: names}}, nil
+	return names, nil
 }
 
 func isStateRequest(req *protocol.Command) bool {
@@ -104,22 +103,42 @@ func (m *Manager) serveState(ctx context.Context, c *remoting.Call, _ *protocol.
 	return nil, nil
 }
 
-// announceLateJoin runs before a slave with an empty commit log replicates one that does not start at 0. The master then waits
-// for the slave's metadata version, and the slave has saved what precedes its first record.
-func (s *slave) announceLateJoin(ctx context.Context) error {
-	master, err := s.reportVersion(ctx, 0)
+// prepareLateJoin runs before a slave with an empty commit log replicates one that does not start at 0. It saves what precedes
+// the slave's first record.
+func (s *slave) prepareLateJoin(ctx context.Context) error {
+	master, err := s.pollVersion(ctx, protocol.SlaveSettings{})
 	if err != nil {
 		return err
 	}
-	err = s.syncStates(ctx, &master)
+	err = s.syncStates(ctx, &master, true)
 	if isUnsupported(err) { // a missing permission must not stop the commit log, and the metadata sync reports it
 		return nil
 	}
 	return err
 }
 
-func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings) (failed error) {
-	inUse := strings.Split(master.Tables[protocol.ExchangeBrokerHAInfo], ",")
+// announceMissingData runs last before an HA connection. A static master counts a slave as in sync until it reports a version.
+func (s *slave) announceMissingData(ctx context.Context, joinsLate bool) error {
+	if s.epoch != nil || s.masterAddr() == "" || !s.mayLackState(joinsLate) {
+		return nil
+	}
+	_, err := s.reportVersion(ctx, 0)
+	return err
+}
+
+func (s *slave) mayLackState(joinsLate bool) bool {
+	return joinsLate || s.features.checkInSync() != nil
+}
+
+func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings, joinsLate bool) (failed error) {
+	names := master.Tables[protocol.ExchangeBrokerHAInfo]
+	if master.Change == 0 && s.mayLackState(joinsLate) { // a rejected poll does not prove that nothing is missing
+		var err error
+		if names, err = s.fetchFeaturesInUse(ctx); err != nil {
+			return err
+		}
+	}
+	inUse := strings.Split(names, ",")
 	for _, f := range s.features {
 		if f.State == nil {
 			continue

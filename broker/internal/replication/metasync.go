@@ -254,7 +254,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 	}
 	steps = append(steps,
 		s.dropDeletedQueues, // messages of deleted topics may have been replicated since
-		func() error { return s.syncStates(ctx, master) },
+		func() error { return s.syncStates(ctx, master, false) },
 		func() error { return s.syncOffsets(ctx, master.Tables[protocol.GetAllConsumerOffset], &state.next) },
 	)
 	for _, step := range steps {
@@ -377,7 +377,7 @@ func (s *slave) reportVersion(ctx context.Context, wait time.Duration) (protocol
 }
 
 // pollVersion returns the master's metadata versions. If the master responds with any error code but SYSTEM_BUSY, for
-// example because it does not support the request, it returns no versions and no error.
+// example because it does not support the request, the result is the zero value and no error.
 func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) (master protocol.MasterSettings, err error) {
 	req := protocol.NewRequest(protocol.ExchangeBrokerHAInfo, &protocol.HAInfo{})
 	rpc.SetBrokerName(req, s.cfg.BrokerName)
@@ -386,9 +386,6 @@ func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) 
 		return master, err
 	}
 	body, err := s.fetch(ctx, s.masterAddr(), req)
-	if rpc.Rejected(err, protocol.NoPermission) {
-		master, err = s.fetchFeaturesInUse(ctx)
-	}
 	switch {
 	case isUnsupported(err):
 		return master, nil

@@ -86,11 +86,15 @@ func (s *slave) open() {
 	d.Begin = func(ctx context.Context) (int64, error) {
 		s.haConn.Store(nil)
 		start, err := connect(ctx)
-		if err == nil && start > ha.WholeLog {
-			err = s.announceLateJoin(ctx)
+		joinsLate := start > ha.WholeLog
+		if err == nil && joinsLate {
+			err = s.prepareLateJoin(ctx)
 		}
 		if err == nil {
 			err = s.restoreUndeletedTopics(ctx)
+		}
+		if err == nil {
+			err = s.announceMissingData(ctx, joinsLate)
 		}
 		return start, err
 	}
@@ -247,15 +251,10 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	}
 	start, err := s.checkCommitLog(ctx, s.masterAddr(), s.client.NoteMasterEnd)
 	s.reportIfAheadOfSuccessor(err)
-	if err != nil || s.masterAddr() == "" {
-		return start, err
+	if err == nil && s.masterAddr() != "" {
+		err = s.syncLeasesBeforeLog(ctx)
 	}
-	if s.features.checkInSync() != nil { // the master counts a slave that has reported no version as in sync
-		if _, err := s.reportVersion(ctx, 0); err != nil {
-			return 0, err
-		}
-	}
-	return start, s.syncLeasesBeforeLog(ctx)
+	return start, err
 }
 
 // followElected makes the HA client replicate from the master of the epoch, at haAddr.
