@@ -39,7 +39,10 @@ func TestSlaveWithoutItsMastersObjectsReportsNoMinOffset(t *testing.T) {
 		_ = a.Follow(t.Context(), master) // one of them fails
 		require.False(t, a.Known(), name)
 		a.deps.Policy = func(string) Policy { return Policy{ReserveHours: 1} }
-		require.Zero(t, a.First(Queue{Topic: "T", First: 7, LogStart: 1000}, 0), name)
+		queue := Queue{Topic: "T", First: 7, LogStart: 1000}
+		require.Zero(t, a.First(queue, 0), name)
+		_, err := a.Read(queue, 0)
+		require.ErrorIs(t, err, ErrUnavailable, name)
 
 		a = openUnusedArchive(t, laterLog{}, disk)
 		require.False(t, a.Known(), "%s: after a restart", name)
