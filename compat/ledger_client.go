@@ -49,7 +49,7 @@ var clientLedger = []Entry{
 	{"filter-bits", "filter", Deliberate, "A Broker with expectConsumerNumUseFilter above 27,000 does not start. Apache RocketMQ starts.", "The filter bitmap might not fit into a consume queue extension entry.", nil},
 	{"filter-file", "filter", Deliberate, "An unreadable entry in consumerFilter.json is dropped with a warning. Apache RocketMQ drops the whole file.", "The other consumer groups keep their filters.", nil},
 	{"offset-at-subscription", "offsets", Deliberate,
-		"A new consumer group that starts at the latest offset starts where each queue ended at its first heartbeat, and at the beginning " +
+		"A new push consumer group that starts at the latest offset starts where each queue ended at its first heartbeat, and at the beginning " +
 			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. Apache RocketMQ uses " +
 			"the end at the time of the query (docs/reference/migration.md#where-consumers-start).",
 		"Messages sent between a group's subscription and its first offset query would be lost.", nil},
