@@ -63,6 +63,8 @@ type Config struct {
 
 // Cluster reaches all Brokers that are registered with the NameServers.
 type Cluster struct {
+	local Broker // the Broker in this process; nil in cluster mode
+
 	cfg    Config
 	shared *remoting.Client // connections for metadata queries and for clients that have sent no heartbeat
 

@@ -54,7 +54,9 @@ type Local struct {
 
 // NewLocal returns a Local for b. cfg is used to reach the NameServers and the other Brokers.
 func NewLocal(b Broker, cfg Config) *Local {
-	return &Local{broker: b, remote: NewCluster(cfg), drained: newLoadingCache[bool](wall), others: newLoadingCache[[]string](wall)}
+	remote := NewCluster(cfg)
+	remote.local = b
+	return &Local{broker: b, remote: remote, drained: newLoadingCache[bool](wall), others: newLoadingCache[[]string](wall)}
 }
 
 // SetDial replaces the dialer for the NameServers and the other Brokers. The simulator calls it before the first request.

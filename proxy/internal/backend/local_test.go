@@ -20,6 +20,7 @@ type fakeBroker struct {
 	name, addr string
 	master     bool
 	perm       int32
+	attributes map[string]string
 }
 
 func (b fakeBroker) Name() string              { return b.name }
@@ -28,7 +29,9 @@ func (b fakeBroker) ToldAddr() string          { return b.addr }
 func (b fakeBroker) HostFor(netip.Addr) string { return "local-host" }
 
 func (b fakeBroker) Topic(name string) (*protocol.TopicConfig, bool) {
-	return protocol.NewTopicConfig(name, 1, 1, b.perm), true
+	config := protocol.NewTopicConfig(name, 1, 1, b.perm)
+	config.Attributes = b.attributes
+	return config, true
 }
 
 func (b fakeBroker) Handle(context.Context, remoting.Peer, *protocol.Command) (*protocol.Command, error) {
@@ -105,6 +108,25 @@ func TestRouteListsTheLocalBrokerWithAndWithoutNameServers(t *testing.T) {
 	}
 	require.Equal(t, []string{"broker-a@127.0.0.1", "broker-b@local-host"}, hosts(srv.NamesrvAddr()))
 	require.Equal(t, []string{"broker-b@local-host"}, hosts())
+}
+
+// With ACL 1.0 the Proxy may have no credentials, and its own Broker would reject and audit the request.
+func TestAMasterSendsItselfNoRequestForTopicAttributes(t *testing.T) {
+	srv := rmqtest.Start(t)
+	srv.CreateTopic("orders", 2)
+	for what, c := range map[string]struct {
+		broker fakeBroker
+		source string
+	}{
+		"master":                  {fakeBroker{name: "broker-a", master: true}, "local"},
+		"slave":                   {fakeBroker{name: "broker-a"}, ""},
+		"master not in the route": {fakeBroker{name: "broker-b", master: true}, ""},
+	} {
+		c.broker.attributes = map[string]string{"source": "local"}
+		part, found := newLocal(t, c.broker, srv.NamesrvAddr()).RemotePart(t.Context(), "orders", "broker-a")
+		require.True(t, found, what)
+		require.Equal(t, c.source, part.Attributes["source"], what)
+	}
 }
 
 func TestSendsToADrainedBrokerGoToOthers(t *testing.T) {

@@ -184,6 +184,11 @@ func (cl *Cluster) Parts(ctx context.Context, topic string) ([]Part, error) {
 
 // attributes fetches a topic's attributes from one of its masters, because topic routes do not include them.
 func (cl *Cluster) attributes(ctx context.Context, topic string, route *protocol.TopicRoute) (_ map[string]string, failed error) {
+	if slices.ContainsFunc(route.BrokerDatas, cl.isLocalMaster) { // with ACL 1.0, the Proxy may have no credentials for a request
+		if config, ok := cl.local.Topic(topic); ok {
+			return config.Attributes, nil
+		}
+	}
 	for _, b := range route.BrokerDatas {
 		req := protocol.NewRequest(protocol.GetTopicConfig, &protocol.GetTopicConfigHeader{Topic: topic})
 		config, err := queryMaster[protocol.TopicConfig](ctx, cl, b.BrokerName, b, req)
@@ -196,6 +201,10 @@ func (cl *Cluster) attributes(ctx context.Context, topic string, route *protocol
 		}
 	}
 	return nil, failed
+}
+
+func (cl *Cluster) isLocalMaster(b protocol.BrokerData) bool {
+	return cl.local != nil && cl.local.Name() == b.BrokerName && cl.local.IsMaster()
 }
 
 // Homes returns the names of the Brokers that have any of the topics.
