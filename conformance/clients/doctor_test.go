@@ -62,6 +62,11 @@ func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*res
 	poll(settleTime, func() bool {
 		time.Sleep(time.Second) // as between the command's two checks
 		cluster = doctor.Look(a, cluster)
+		for _, b := range cluster.Brokers {
+			if b.Err != nil {
+				s.run.t.Logf("doctor failed to query %s: %v", b.Addr, b.Err)
+			}
+		}
 		pending = slices.DeleteFunc(pending, func(p position) bool {
 			name := "group-" + p.String()
 			if cluster.Group(name) == nil {
