@@ -17,6 +17,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -59,6 +60,7 @@ func (c *cluster) onArchiveLog(p *process, line []byte) {
 	}
 	switch h := p.host; {
 	case h.group == nil || h != h.group.master || !bytes.Contains(line, []byte("does not own its archive")):
+	case h.group.lacksObjects:
 	case c.plan.Mode.FailsOver() || c.plan.Mode == history.Single || !c.plan.HasBucket():
 		c.violate(archiveOwner, "the master %s has lost its archive: %s", h.name, line)
 	default:
@@ -72,6 +74,38 @@ func (c *cluster) onArchiveLog(p *process, line []byte) {
 			})
 		})
 	}
+}
+
+// promoteWithoutObjects promotes a rebuilt slave that has the commit log, but has failed to copy the archive's directory.
+// Consumers must wait for their archived messages until the former master is back.
+func (f *fault) promoteWithoutObjects(h *host) {
+	g, old := h.group, h.group.master
+	end := h.record(history.DiskFault, "the archive's directory is not accessible")
+	heal := h.addDiskFault(func(op vfs.Op) error {
+		if strings.HasPrefix(op.Name+"/", path.Join(storeDir, archive.DefaultDir)+"/") {
+			return syscall.EACCES
+		}
+		return nil
+	})
+	f.swapDisk(h, newDisk(), "an empty disk")
+	var err error
+	if !f.await(rejoinTimeout, func() bool { err = f.checkInSync(g); return err == nil }) {
+		f.violate(notRejoined, "a slave without objects: %v", err)
+	}
+	old.stop()
+	heal()
+	end()
+
+	g.lacksObjects, end = true, old.record(history.DiskFault, "its successor lacks the archive's objects")
+	f.result.Paths["archive-promotion-without-objects"]++
+	f.swapRoles(h)
+	if f.sleep(f.delay(15000, 60000)); f.oneIn(2) {
+		h.crash(f.anyCrash(), "")
+		h.downFor(f.duration)
+	}
+	f.makeMaster(old)
+	g.lacksObjects = false
+	end()
 }
 
 // copyOfBucket returns a group's objects as they are now, without the bucket's faults.

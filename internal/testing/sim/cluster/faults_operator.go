@@ -189,6 +189,10 @@ func (f *fault) idleRebuild() {
 		return
 	}
 	old, rebuilt := f.group.master, f.anySlave()
+	if f.plan.HasArchive() && !f.plan.HasBucket() && !f.plan.Mode.FailsOver() && f.oneIn(2) {
+		f.promoteWithoutObjects(rebuilt)
+		return
+	}
 	f.swapDisk(rebuilt, newDisk(), "an empty disk")
 	if f.makeMaster(rebuilt); !f.settle() {
 		return

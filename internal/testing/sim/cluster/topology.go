@@ -49,6 +49,8 @@ type group struct {
 	setChanges int             // how often a master has changed the SyncStateSet
 	// mayDiverge says that the master may lack messages that a slave has and cannot truncate.
 	mayDiverge bool
+	// lacksObjects says that an operator has promoted a slave without the archive's objects.
+	lacksObjects bool
 	// acknowledged is the message of the latest successful send.
 	acknowledged workload.Record
 }
