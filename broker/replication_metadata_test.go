@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -60,6 +61,7 @@ func (p *virtualPair) commit(group string, offset int64) {
 	p.t.Helper()
 	p.mustCall(protocol.UpdateConsumerOffset, fmt.Sprintf("consumerGroup=%s topic=T queueId=0 commitOffset=%d", group, offset), "")
 	testkit.Eventually(p.t, func() bool { got, _ := p.slave.offsets.Query(group, "T", 0); return got == offset }, "the slave has the offset")
+	synctest.Wait() // it has also reported its metadata version, so the master remembers it
 }
 
 func (p *virtualPair) awaitInSync(slaves int) {
