@@ -78,7 +78,7 @@ func (r staticRole) hasStaleMetadata(slave *ha.Replica) bool {
 	if r.store.Marks().Min > 0 {
 		minVersion = 1 // a slave confirms its first version when it has the ends of the empty queues
 	}
-	return slices.ContainsFunc(r.versions.staleReports(minVersion), func(report slaveReport) bool {
+	return slices.ContainsFunc(r.versions.staleReports(slave.Addr, minVersion), func(report slaveReport) bool {
 		if slices.ContainsFunc(r.ha.Slaves(), func(s ha.Replica) bool { return s.Addr == report.haAddr }) {
 			return slave.Addr == report.haAddr
 		}

@@ -143,11 +143,15 @@ func (t *versionTracker) isStale(slave int64, now time.Time) bool {
 	return known && (r.stale || now.Sub(r.at) > ReportTimeout)
 }
 
-// staleReports returns the reports of the slaves that are stale or have a version below minVersion.
-func (t *versionTracker) staleReports(minVersion int64) []slaveReport {
+// staleReports returns the reports that may be from the slave of an HA connection, and are stale or have a version below minVersion.
+func (t *versionTracker) staleReports(haAddr string, minVersion int64) []slaveReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.DeleteFunc(slices.Collect(maps.Values(t.reports)), func(r slaveReport) bool { return !r.stale && r.version >= minVersion })
+	reports := slices.Collect(maps.Values(t.reports))
+	if own := slices.IndexFunc(reports, func(r slaveReport) bool { return r.haAddr == haAddr }); own >= 0 {
+		reports = reports[own : own+1]
+	}
+	return slices.DeleteFunc(reports, func(r slaveReport) bool { return !r.stale && r.version >= minVersion })
 }
 
 func (t *versionTracker) close() {
