@@ -48,8 +48,9 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 
 		Addr: b.serveAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: popservice.OriginalTopic, ExtFilter: extFilter,
 		PendingPuts: b.replication.Pending.Len, ParkedRequests: b.parked.Len, CheckReady: b.CheckReady,
-		Popped:  func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
-		Latency: func(match func(request, response int32) bool) remoting.Latency { return b.mux.Latency(match) },
+		LocalMinOffset: func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
+		Popped:         func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
+		Latency:        func(match func(request, response int32) bool) remoting.Latency { return b.mux.Latency(match) },
 	})
 	m.Add(b.replication.Collect, &replication.Metrics)
 	m.Add(b.limits.Collect, &ratelimit.Metrics)

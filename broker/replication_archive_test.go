@@ -90,17 +90,22 @@ func TestArchivedOffsetsWaitForThePopsOfAnActingMaster(t *testing.T) {
 }
 
 func (p *virtualPair) callSlave(code int32, fields string) *protocol.Command {
-	conn, err := p.network.Dial(p.t.Context(), "tcp", "slave:10911")
+	return p.callAt("slave:10911", code, fields)
+}
+
+func (p *virtualPair) callAt(addr string, code int32, fields string) *protocol.Command {
+	conn, err := p.network.Dial(p.t.Context(), "tcp", addr)
 	require.NoError(p.t, err)
 	return (&testConn{Raw: remotingtest.NewRaw(p.t, conn), t: p.t}).call(code, fields, "")
 }
 
-// newPairWithoutSlave returns a master that has the first messages of T only in its archive, and an empty disk for a slave.
+// newPairWithoutSlave returns a master that has the first messages of T and all of Idle only in its archive, and an empty disk for a slave.
 func newPairWithoutSlave(t *testing.T) *virtualPair {
 	p := newSyncPair(t, func(c *Config) {
 		shortRetention(c)
 		c.ArchiveReservedTime = 1000
 	})
+	p.send("Idle", 2)
 	p.requestExpiry()
 	testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the first messages")
 	p.send("T", 1)
@@ -170,6 +175,14 @@ func TestANewSlaveSkipsNoMessagesThatOnlyItsMastersArchiveHas(t *testing.T) {
 			time.Sleep(time.Minute)
 			p.accountDisabled.Store(false)
 		},
+		"its account is disabled while it joins": func(p *virtualPair) {
+			p.disableAccountAt.Store(protocol.ExchangeBrokerHAInfo)
+			p.runSlave()
+			time.Sleep(time.Minute)
+			require.Zero(p.t, p.slave.store.Marks().Appended, "it has not learned of the archive")
+			p.disableAccountAt.Store(0)
+			p.accountDisabled.Store(false)
+		},
 		"it has only haMasterAddress": func(p *virtualPair) {
 			p.slave = p.run(p.slaveDisk, func(c *Config) {
 				c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave"
@@ -218,16 +231,28 @@ func TestASlaveThatHasTheArchiveSyncsWithAReadOnlyAccount(t *testing.T) {
 }
 
 func TestASlaveThatFailsToJoinLeavesAnotherOnItsHostInSync(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newPairWithoutSlave(t)
-		healthy := p.run(vfs.NewMem(), func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 2, store.Slave, "second" })
-		healthy.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
-		p.awaitInSync(1)
-		p.failSlaveArchive("archive.identity")
-		p.runSlave()
-		time.Sleep(10 * time.Second)
-		p.awaitInSync(1)
-		p.send("T", 1)
-		p.slaveDisk.SetFault(nil)
-	})
+	for name, startSlave := range map[string]func(p *virtualPair){
+		"it cannot save the master's state": func(p *virtualPair) {
+			p.failSlaveArchive("archive.identity")
+			p.runSlave()
+		},
+		"it cannot reach the HA port": func(p *virtualPair) {
+			p.slave = p.run(p.slaveDisk, func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave" })
+			p.slave.setMaster("0.0.0.0:10911", "0.0.0.0:1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := newPairWithoutSlave(t)
+				healthy := p.run(vfs.NewMem(), func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 2, store.Slave, "second" })
+				healthy.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
+				p.awaitInSync(1)
+				startSlave(p)
+				time.Sleep(10 * time.Second)
+				p.awaitInSync(1)
+				p.send("T", 1)
+				p.slaveDisk.SetFault(nil)
+			})
+		})
+	}
 }

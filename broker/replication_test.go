@@ -40,6 +40,7 @@ type pair struct {
 	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
 	denied                atomic.Int32 // a request code that the master rejects with NO_PERMISSION
 	accountDisabled       atomic.Bool  // the master rejects all requests with NO_PERMISSION
+	disableAccountAt      atomic.Int32 // a request code that sets accountDisabled
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 }
@@ -74,6 +75,9 @@ func (p *pair) startMaster(disk *vfs.Mem) {
 }
 
 func (p *pair) count(_ context.Context, c *remoting.Call) error {
+	if c.Request().Code == p.disableAccountAt.Load() {
+		p.accountDisabled.Store(true)
+	}
 	switch code := c.Request().Code; {
 	case code == p.rejected.Load():
 		return protocol.Errorf(protocol.SystemBusy, "too many requests")

@@ -50,6 +50,7 @@ func TestEachArchiveFaultRaisesItsFinding(t *testing.T) {
 		{diagnostics.Archive{Error: "Access Denied", FailingMs: 2 * minute}, 10, "watch archive-failing", "Access Denied"},
 		{diagnostics.Archive{Error: "timeout", FailingMs: 2 * minute, BlockedMs: 1}, 87, "wrong archive-failing, watch disk-full", "timeout"},
 		{diagnostics.Archive{ReadError: "connection reset"}, 10, "wrong archive-failing", "connection reset"},
+		{diagnostics.Archive{ReadOnly: true, LacksObjects: true, Error: "read-only"}, 10, "wrong archive-failing", "promoted without.*--drop-missing"},
 		{diagnostics.Archive{BlockedMs: 40 * minute}, 10, "watch archive-failing", "has waited 40 min"},
 		{diagnostics.Archive{Damaged: 2, DamagedObject: "x.rka", ReadError: "damaged"}, 10, "wrong archive-damaged", "2 archive objects are .*x.rka in /archive.*reset the group's offset"},
 		{diagnostics.Archive{Error: "lacks 2 objects", FailingMs: 2 * minute, Damaged: 2, PreviousLocation: "/old"}, 10, "wrong archive-moved", "used /old"},

@@ -65,7 +65,8 @@ type Deps struct {
 	}
 
 	Popped                      func(pop.Queue) Popped
-	OriginalTopic               func(topic, group string) string // maps a POP retry topic to the original topic
+	OriginalTopic               func(topic, group string) string        // maps a POP retry topic to the original topic
+	LocalMinOffset              func(topic string, queueID int32) int64 // without the archive
 	IsSystemTopic               func(topic string) bool
 	ExtFilter                   func(*meta.Filter) func(*store.ExtUnit) bool
 	Latency                     func(match func(request, response int32) bool) remoting.Latency

@@ -230,8 +230,12 @@ func (m *Monitor) TopicStats(_ context.Context, c *remoting.Call, req *protocol.
 	if rpc.FromTool(c.Request()) { // an application would pull from the removed queues, which fails
 		ids = append(ids, m.QueuesFrom(req.Topic, queues)...)
 	}
+	_, local := c.Request().Field(rpc.ExtLocalOffsets)
 	for _, id := range ids {
 		first, end, _ := m.store.QueueRange(req.Topic, id)
+		if local {
+			first = m.LocalMinOffset(req.Topic, id)
+		}
 		body.OffsetTable[m.messageQueue(req.Topic, id)] = protocol.TopicOffset{
 			MinOffset: max(first, 0), MaxOffset: max(end, 0),
 			LastUpdateTimestampMs: m.storeTime(req.Topic, id, end-1, 0),

@@ -30,7 +30,9 @@ type State struct {
 	// Follow runs after each sync of the tables, and before a new slave's first record if that is not the master's first.
 	// It may keep master, which is nil if the master does not use the feature.
 	Follow func(ctx context.Context, master func(ctx context.Context, request string) ([]byte, error)) error
-	// CheckInSync fails while the slave lacks data that it would need as master. It must not block.
+	// LacksData reports whether the slave may lack data that it would need as master.
+	LacksData func() bool
+	// CheckInSync fails while the slave lacks such data, unless the master cannot serve it. It must not block.
 	CheckInSync func() error
 }
 
@@ -110,7 +112,11 @@ func (s *slave) prepareLateJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = s.syncStates(ctx, &master, true)
+	inUse, err := s.masterStates(ctx, &master, true)
+	if err != nil {
+		return err
+	}
+	err = s.followStates(ctx, inUse)
 	if isUnsupported(err) { // a missing permission must not stop the commit log, and the metadata sync reports it
 		return nil
 	}
@@ -127,18 +133,27 @@ func (s *slave) announceMissingData(ctx context.Context, joinsLate bool) error {
 }
 
 func (s *slave) mayLackState(joinsLate bool) bool {
-	return joinsLate || s.features.checkInSync() != nil
+	return joinsLate || slices.ContainsFunc(s.features, func(f Feature) bool { return f.State != nil && f.State.LacksData() })
 }
 
-func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings, joinsLate bool) (failed error) {
+// masterStates returns the names of the features whose State the master uses.
+func (s *slave) masterStates(ctx context.Context, master *protocol.MasterSettings, joinsLate bool) (inUse []string, err error) {
 	names := master.Tables[protocol.ExchangeBrokerHAInfo]
 	if master.Change == 0 && s.mayLackState(joinsLate) { // a rejected poll does not prove that nothing is missing
-		var err error
-		if names, err = s.fetchFeaturesInUse(ctx); err != nil {
-			return err
-		}
+		names, err = s.fetchFeaturesInUse(ctx)
 	}
-	inUse := strings.Split(names, ",")
+	return strings.Split(names, ","), err
+}
+
+func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings) error {
+	inUse, err := s.masterStates(ctx, master, false)
+	if err != nil {
+		return err
+	}
+	return s.followStates(ctx, inUse)
+}
+
+func (s *slave) followStates(ctx context.Context, inUse []string) (failed error) {
 	for _, f := range s.features {
 		if f.State == nil {
 			continue

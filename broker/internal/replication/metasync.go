@@ -254,7 +254,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 	}
 	steps = append(steps,
 		s.dropDeletedQueues, // messages of deleted topics may have been replicated since
-		func() error { return s.syncStates(ctx, master, false) },
+		func() error { return s.syncStates(ctx, master) },
 		func() error { return s.syncOffsets(ctx, master.Tables[protocol.GetAllConsumerOffset], &state.next) },
 	)
 	for _, step := range steps {
@@ -266,6 +266,9 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 		if _, err := s.pollSameMaster(ctx, state); err != nil {
 			return errors.Join(failed, fmt.Errorf("%w: %w", errMasterUnverified, err))
 		}
+	}
+	if _, synced := state.synced[protocol.GetAllTopicConfig]; synced {
+		state.next.version.hasTopics = true
 	}
 	if failed == nil {
 		state.next.version.valid, state.next.version.metadata = true, master.Change

@@ -35,9 +35,10 @@ type progress struct {
 
 // appliedVersion identifies the master's metadata that a slave has applied. It is immutable.
 type appliedVersion struct {
-	valid    bool   // all tables have been replicated; a Java master reports no versions
-	metadata int64  // the master's count of metadata changes
-	offsets  string // the version of the master's consumer offsets
+	hasTopics bool   // the topics have been replicated
+	valid     bool   // all tables have been replicated; a Java master reports no versions
+	metadata  int64  // the master's count of metadata changes
+	offsets   string // the version of the master's consumer offsets
 }
 
 // fetchProgress fetches another Broker's progress, except for the consumer offsets.
@@ -173,7 +174,8 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	}
 	s.noteMasterKind(&p)
 	if end == 0 {
-		s.setApplied(appliedVersion{valid: p.version.valid, metadata: p.version.metadata}) // without messages the offsets do not matter yet
+		p.version.offsets = "" // without messages they do not matter yet
+		s.setApplied(p.version)
 		return s.applyLeases(p.leases, false)
 	}
 	next.offsets = nil
@@ -267,11 +269,14 @@ func (s *slave) setApplied(version appliedVersion) { s.applied.Store(&version) }
 // without a new version can wait for the periodic save, because their loss only causes redelivery.
 func (s *slave) confirmVersion(ctx context.Context) error {
 	applied := s.applied.Load()
-	if !applied.valid || !s.canSync() {
+	if !applied.hasTopics || !s.canSync() {
 		return nil
 	}
-	if err := s.syncQueueEnds(ctx); err != nil {
+	if err := s.syncQueueEnds(ctx); err != nil { // also if other metadata fails, so that a promotion reuses no offsets
 		return fmt.Errorf("queue ends: %w", err)
+	}
+	if !applied.valid {
+		return nil
 	}
 	if err := s.features.checkInSync(); err != nil {
 		return err

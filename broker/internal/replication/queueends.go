@@ -71,7 +71,8 @@ func isUnsupported(err error) bool {
 	return rpc.Rejected(err) && !rpc.Rejected(err, protocol.SystemBusy)
 }
 
-// fetchEmptyQueues queries Java or an earlier release for each topic of which this slave lacks a queue.
+// fetchEmptyQueues queries the master for each topic of which this slave lacks a queue. It is needed with Java, an earlier
+// release, or an account that may only read.
 func (s *slave) fetchEmptyQueues(ctx context.Context) (map[string]map[int32]int64, error) {
 	ends := map[string]map[int32]int64{}
 	topics, _ := s.Topics.All()
@@ -81,6 +82,7 @@ func (s *slave) fetchEmptyQueues(ctx context.Context) (map[string]map[int32]int6
 		}
 		var stats protocol.TopicStats
 		req := protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: name, RPC: protocol.RPC{Logical: new(false)}})
+		req.SetField(rpc.ExtLocalOffsets, "1")
 		if err := s.callJSON(ctx, s.masterAddr(), req, &stats); err != nil && !isUnsupported(err) {
 			return nil, err
 		}

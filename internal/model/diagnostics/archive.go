@@ -26,6 +26,7 @@ type Archive struct {
 	Abandoned     int64  `json:"abandoned,omitempty"`     // objects with messages that the commit log has lost; they are not served
 	Foreign       int64  `json:"foreign,omitempty"`       // objects of another store or history; they are neither served nor deleted
 	ReadOnly      bool   `json:"readOnly,omitempty"`      // this master does not own the archive
+	LacksObjects  bool   `json:"lacksObjects,omitempty"`  // it was promoted before it had its master's objects
 	// Lost counts the messages that a nearly full disk has cost the archive, until a week after the last.
 	Lost int64 `json:"lost,omitempty"`
 

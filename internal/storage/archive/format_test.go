@@ -51,7 +51,7 @@ func golden(t testing.TB, pattern string) (name string, data []byte) {
 type laterLog struct{ Log }
 
 func (laterLog) Bounds() Bounds {
-	return Bounds{Start: 1 << 20, End: 1 << 20, FileBytes: 1 << 20}
+	return Bounds{Start: 1 << 20, End: 1 << 20, Durable: 1 << 20, FileBytes: 1 << 20}
 }
 
 func (laterLog) SharesPartition(string) bool { return false }

@@ -45,6 +45,8 @@ type identity struct {
 	Slave bool `json:"slave,omitempty"`
 	// MasterArchives says that a master of this store has announced an archive.
 	MasterArchives bool `json:"masterArchives,omitempty"`
+	// LacksBefore is the start of the commit log when this replica became master without its master's objects, and otherwise 0.
+	LacksBefore int64 `json:"lacksBefore,omitempty"`
 
 	Complete bool             `json:"complete,omitempty"`      // this replica has its master's objects
 	Deleted  map[string]int64 `json:"deletedTopics,omitempty"` // tombstones.go
@@ -90,7 +92,7 @@ func (id *identity) own(location string, e epoch) {
 	id.Owned = owned
 }
 
-// awaitsObjects reports whether this slave's master may have objects that the catalog lacks.
+// awaitsObjects reports whether this replica's current or former master may have objects that the catalog lacks.
 func (id *identity) awaitsObjects() bool { return id.MasterArchives && !id.Complete }
 
 func (id *identity) markAsCopy() { id.Copy, id.Epochs, id.Owned = true, nil, nil }

@@ -194,6 +194,9 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	}
 	a.removeOldManifests(ctx, files)
 	a.offer(ctx)
+	if a.leadsWithoutObjects() && !c.lacksObjects {
+		return a.finishPromotion()
+	}
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (a *Archive) mayHaveObjects() bool {
 			return true
 		}
 	}
-	return a.hadObjects() || a.identity.get().awaitsObjects()
+	return a.hadObjects() || a.AwaitsObjects()
 }
 
 // hadObjects does not depend on the catalog.

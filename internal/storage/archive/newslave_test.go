@@ -5,10 +5,8 @@ package archive
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 
-	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/vfs"
@@ -46,10 +44,8 @@ func TestSlaveWithoutItsMastersObjectsReportsNoMinOffset(t *testing.T) {
 
 		a = openUnusedArchive(t, laterLog{}, disk)
 		require.False(t, a.Known(), "%s: after a restart", name)
-		var log strings.Builder
-		a.deps.Log = zerolog.New(&log)
 		a.Lead()
-		require.Contains(t, log.String(), "promoted before it had its master's archive objects", name)
+		require.False(t, a.Known(), "%s: after a promotion", name)
 	}
 }
 

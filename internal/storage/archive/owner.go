@@ -50,22 +50,14 @@ type claim struct {
 	current bool
 	// complete says that all objects of this store are known. It is false if none of the archive's is provably this store's.
 	complete bool
+	// lacksObjects says that this master still waits for its former master's objects (promotion.go).
+	lacksObjects bool
 	// trustedEnd is the commit log offset before which the objects of history are this store's.
 	trustedEnd int64
 }
 
 func (c *claim) hasNewest() bool {
 	return c.proven >= 0 && c.proven == c.history[len(c.history)-1].lastPhy
-}
-
-// Lead must be called on a master before its first append.
-func (a *Archive) Lead() {
-	bounds := a.log.Bounds()
-	a.owner.masterFrom = bounds.End
-	if bounds.Start > 0 && a.identity.get().awaitsObjects() {
-		a.deps.Log.Error().Msg("this slave was promoted before it had its master's archive objects; consumers may miss archived messages")
-	}
-	a.identity.set(func(id *identity) { id.Complete = true })
 }
 
 // writes reports whether this Broker uploads objects and writes manifests.
@@ -138,7 +130,7 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	sameStore := head != nil && head.Store == id.Store
 	if a.owner.takeover != nil {
 		c.owner = true
-		c.current = c.current || a.takeoverAdoptsAll(c.proven, sameStore)
+		c.current = c.current || a.takeoverAdoptsAll(head, c.proven, sameStore)
 	}
 	c.trustedEnd = c.proven + 1
 	if c.current {
@@ -148,6 +140,9 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	if !c.owner && head == nil && !a.deps.IsMaster() && len(c.history.before(bounds.Start)) > len(c.history.before(c.trustedEnd)) {
 		c.complete = false // the unproven objects may be the master's, so their offsets are no gap
 	}
+	if c.lacksObjects = a.leadsWithoutObjects() && !a.findsObjects(head, &c); c.lacksObjects {
+		c.owner = false
+	}
 	if c.owner && head != nil && id.Store == "" && a.deps.IsMaster() {
 		a.replaceTombstones(head.deletedBefore(bounds.Start, a.prunedTombstones()))
 	}
@@ -155,10 +150,13 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 }
 
 // takeoverAdoptsAll reports whether a takeover accepts the unproven objects that precede the commit log.
-func (a *Archive) takeoverAdoptsAll(proven int64, sameStore bool) bool {
+func (a *Archive) takeoverAdoptsAll(head *manifest, proven int64, sameStore bool) bool {
 	forced := a.owner.takeover.isForced()
 	if a.catalogIsLost() { // a copy can no longer tell its objects from the owner's later ones
 		return forced
+	}
+	if a.leadsWithoutObjects() { // its catalog has none of those objects
+		return head != nil || forced
 	}
 	return proven < 0 && (a.catalog.isEmpty() || (forced && !sameStore))
 }
@@ -320,12 +318,15 @@ func (a *Archive) setOwner(head *manifest, c *claim, listedAt time.Time) {
 		return
 	}
 	reason := a.whyReadOnly(head, c)
-	if a.owner.readOnly.Swap(&reason) == nil {
+	if previous := a.owner.readOnly.Swap(&reason); previous == nil || errors.Is(*previous, errLacksObjects) != c.lacksObjects {
 		a.deps.Log.Warn().Err(reason).Msg("this master does not own its archive, so it uploads and deletes no objects")
 	}
 }
 
 func (a *Archive) whyReadOnly(head *manifest, c *claim) error {
+	if c.lacksObjects {
+		return fmt.Errorf("%w: %w", errReadOnly, errLacksObjects)
+	}
 	writer := ""
 	if head != nil {
 		writer = ", last written by " + head.Broker

@@ -28,10 +28,10 @@ type Chunk struct {
 	ends  *partKey // the block whose end the chunk reaches, if any
 }
 
-// has is catalog.has, except that a slave's catalog is not complete before it has the master's objects.
+// has is catalog.has, except that a replica's catalog is not complete before it has its master's objects.
 func (a *Archive) has(q Queue) (spans, complete, trusted bool) {
 	spans, complete, trusted = a.catalog.has(q)
-	return spans, complete && !a.identity.get().awaitsObjects(), trusted
+	return spans, complete && !a.AwaitsObjects(), trusted
 }
 
 // inspect calls read with a queue's spans, and returns an error if the queue may have others.
@@ -59,8 +59,8 @@ func (a *Archive) inspect(q Queue, read func(spans spanList)) (incomplete error)
 func (a *Archive) whyIncomplete() error {
 	if _, err := a.health.failure(); err != nil {
 		return unavailable("%w", err)
-	} else if a.identity.get().awaitsObjects() {
-		return unavailable("this slave does not have its master's objects yet")
+	} else if a.AwaitsObjects() {
+		return unavailable("%w", errAwaitsObjects)
 	} else if a.catalog.isListed() {
 		return unavailable("an object is missing or unreadable; see the Broker's log")
 	} else if a.catalog.hasForeign() {
@@ -96,6 +96,9 @@ func firstReaching(spans spanList, sinceMs int64) int {
 
 // Retained returns the lowest offset of a queue that the commit log or the archive has, even if it has expired.
 func (a *Archive) Retained(topic string, id int32) int64 { return a.First(a.log.Queue(topic, id), 0) }
+
+// LocalFirst returns the lowest offset of a queue that the commit log has.
+func (a *Archive) LocalFirst(topic string, id int32) int64 { return a.log.Queue(topic, id).First }
 
 // Known reports whether First returns the real offsets.
 func (a *Archive) Known() bool {

@@ -55,7 +55,8 @@ type masterState struct {
 	Oldest   int64            `json:"oldest"`   // no object ends before this commit log offset
 	LogStart int64            `json:"commitLogStart"`
 
-	ProbePassed bool `json:"probePassed"`
+	ProbePassed  bool `json:"probePassed"`
+	LacksObjects bool `json:"lacksObjects"` // it was promoted without its master's objects
 }
 
 // Call sends a request to the master's Serve.
@@ -90,9 +91,9 @@ func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
 		return fastjson.Marshal(masterState{
 			Store: id.Store, Epochs: id.Epochs, Owned: id.Owned[a.ownedKey()], Copy: id.Copy, Moved: id.MovedFrom, Pruned: a.prunedTombstones(),
 			Location: a.newestLocation(), Shared: a.shared(), Owner: a.owner.owns.Load(), ReadOnly: a.checkOwner() != nil,
-			Oldest: a.oldestObject(), LogStart: a.log.Bounds().Start, ProbePassed: a.probePasses(),
+			Oldest: a.oldestObject(), LogStart: a.log.Bounds().Start, ProbePassed: a.probePasses(), LacksObjects: id.awaitsObjects(),
 		})
-	case !a.catalog.isListed():
+	case !a.catalog.isListed() || a.AwaitsObjects():
 		return nil, a.whyIncomplete()
 	case r.Kind == requestObjects:
 		return fastjson.Marshal(a.catalog.sizes(r.Offset))
@@ -123,7 +124,7 @@ func (a *Archive) newestLocation() string {
 
 // oldestObject returns a commit log offset before which no object ends, even if the catalog is lost.
 func (a *Archive) oldestObject() int64 {
-	if a.hadObjects() && !a.catalog.isListed() {
+	if a.AwaitsObjects() || (a.hadObjects() && !a.catalog.isListed()) {
 		return 0
 	}
 	return a.catalog.oldest()
@@ -189,10 +190,10 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		}
 		return nil
 	}
-	a.identity.set(func(id *identity) { id.MasterArchives = true })
+	a.identity.set(func(id *identity) { id.MasterArchives, id.LacksBefore = true, 0 })
 	master := &peer{call: call}
 	if err := master.fetch(ctx, peerRequest{Kind: requestState}, &master.masterState); err != nil {
-		a.inUse.CompareAndSwap(false, a.identity.get().awaitsObjects())
+		a.inUse.CompareAndSwap(false, a.AwaitsObjects())
 		return cmp.Or(a.identity.save(), err)
 	}
 	before, sameBucket := a.identity.get(), master.Shared && master.Location == a.cfg.Location
@@ -204,13 +205,13 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 			id.own(a.ownedKey(), master.Owned)
 		}
 		id.Copy, id.MovedFrom, id.Slave = master.Copy, master.Moved, true
-		id.Complete = id.Complete || sameBucket
+		id.Complete = id.Complete || (sameBucket && !master.LacksObjects)
 	})
 	a.replaceTombstones(master.Pruned)
 	if err := a.identity.save(); err != nil {
 		return err
 	}
-	lacksObjects := a.identity.get().awaitsObjects() && master.Oldest < master.LogStart
+	lacksObjects := a.AwaitsObjects() && master.Oldest < master.LogStart
 	a.inUse.CompareAndSwap(false, !master.Shared || lacksObjects)
 	a.replica.legacyMaster.Store(false)
 	previous := a.replica.master.Swap(master)
@@ -220,12 +221,17 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 	return nil
 }
 
+var errAwaitsObjects = errors.New("this replica does not have its master's objects yet")
+
+// AwaitsObjects reports whether this replica may lack archived messages of its master, even if it counts as in sync.
+func (a *Archive) AwaitsObjects() bool { return a.identity.get().awaitsObjects() }
+
 // CheckInSync fails while this slave lacks archived messages of its master.
 func (a *Archive) CheckInSync() error {
 	master, bounds := a.replica.master.Load(), a.log.Bounds()
 	switch {
-	case master == nil && a.identity.get().awaitsObjects(): // it has restarted
-		return errors.New("this slave does not have its master's objects yet")
+	case master == nil && a.AwaitsObjects(): // it has restarted
+		return errAwaitsObjects
 	case master == nil || a.identity.get().Complete:
 		return nil
 	case master.ReadOnly && (bounds.Start > 0 || bounds.End == 0): // it serves no objects until a takeover, and sends must not wait for that

@@ -178,7 +178,9 @@ func TestSlaveWithoutCatalogAndObjectsIsNotInSyncUntilItHasCopiedThem(t *testing
 
 	disk := losingCatalogAndObjects(t, master)
 	startReplica(t, disk, "slave", nil, master)
-	require.False(t, startReplica(t, disk, "slave", nil, nil).Known(), "a promotion skips nothing")
+	promoted := openReplica(t, disk, "slave", nil, nil)
+	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
+	require.False(t, promoted.Known(), "a promotion skips nothing")
 }
 
 func TestSlaveWithoutCatalogAndBucketIsNotInSync(t *testing.T) {
@@ -193,7 +195,7 @@ func TestPromotedSlaveThatNeverHadObjectsNeedsNoCatalog(t *testing.T) {
 	_, catalog := golden(t, catalogFile)
 	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
 	require.NoError(t, disk.MkdirAll("/store"))
-	openReplica(t, disk, "slave", nil, master)
+	require.NoError(t, openReplica(t, disk, "slave", nil, master).setComplete(true)) // as if no object preceded its commit log
 	require.True(t, startReplica(t, disk, "slave", nil, nil).writes())
 }
 

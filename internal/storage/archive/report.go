@@ -6,6 +6,7 @@ package archive
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"rocketd/internal/base/metrics"
@@ -39,6 +40,7 @@ func (a *Archive) Report() *diagnostics.Archive {
 	r := &diagnostics.Archive{
 		Location: a.cfg.Location, Shared: a.shared(), Known: a.Known(), BlockedMs: a.due.blockedFor(now).Milliseconds(),
 		Lost: a.local.get().recentlyLost(now.UnixMilli()), OnLogPartition: a.OnLogPartition(),
+		LacksObjects: errors.Is(a.checkOwner(), errLacksObjects),
 	}
 	if summary := a.expiry.summary.Load(); summary != nil {
 		r.Pending, r.CompactedBytes = summary.pending, summary.compactedBytes

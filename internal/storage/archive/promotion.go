@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// promotion.go: a slave that becomes master before it has its master's objects. It does not know which messages are archived, so
+// their reads fail, and its archive is read-only until it has the objects or an operator gives them up.
+
+package archive
+
+import (
+	"cmp"
+	"errors"
+)
+
+var errLacksObjects = errors.New("this Broker was promoted before it had its master's objects; promote a replica that has them; " +
+	"or set the former master's archiveUrl or copy its archive directory, and run rocketd archive takeover; " +
+	"or give them up with rocketd archive takeover --drop-missing")
+
+// Lead must be called on a master before its first append.
+func (a *Archive) Lead() {
+	bounds := a.log.Bounds()
+	a.owner.masterFrom = bounds.End
+	a.identity.set(func(id *identity) {
+		if id.awaitsObjects() && bounds.Start > 0 {
+			id.LacksBefore = cmp.Or(id.LacksBefore, bounds.Start)
+		} else {
+			id.Complete, id.LacksBefore = true, 0
+		}
+	})
+}
+
+// leadsWithoutObjects reports whether this is such a master.
+func (a *Archive) leadsWithoutObjects() bool {
+	return a.AwaitsObjects() && a.deps.IsMaster()
+}
+
+// findsObjects reports whether a listing ends the wait for the former master's objects. head is nil if there is no manifest.
+// A directory needs a takeover, because it may be an outdated one of this replica.
+func (a *Archive) findsObjects(head *manifest, c *claim) bool {
+	id := a.identity.get()
+	if request := a.owner.takeover; request != nil {
+		return request.DropMissing || id.isCoveredBy(head)
+	}
+	return a.shared() && id.isCoveredBy(head) && (c.current || c.proven >= id.LacksBefore)
+}
+
+// isCoveredBy reports whether a manifest's writer had the records that this store lacks. head may be nil.
+func (id *identity) isCoveredBy(head *manifest) bool {
+	return head != nil && head.LogEnd >= id.LacksBefore
+}
+
+// finishPromotion must follow the listing that has added the objects to the catalog.
+func (a *Archive) finishPromotion() error {
+	a.identity.set(func(id *identity) { id.Complete, id.LacksBefore = true, 0 })
+	a.deps.Log.Info().Str("archive", a.cfg.Location).Msg("this master no longer waits for its former master's archive objects")
+	a.requestListing() // which allows a manifest
+	return a.Save()
+}
