@@ -5,6 +5,7 @@ package broker
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -178,7 +179,7 @@ func TestASlaveOfAReadOnlyArchiveSkipsNoMessagesWhenItIsElected(t *testing.T) {
 			testkit.Eventually(t, func() bool { return m.current.Load().store.Marks().Min > 0 }, "only the archive has the first messages")
 		}
 
-		for _, m := range g.members {
+		for _, m := range slices.Backward(g.members) { // the master stops last, so that it hands nothing over
 			m.stop()
 			require.NoError(t, archive.MarkAsCopy(vfs.OS, m.dir))
 		}
@@ -196,7 +197,7 @@ func TestASlaveOfAReadOnlyArchiveSkipsNoMessagesWhenItIsElected(t *testing.T) {
 		g.mustAdmin(first, protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
 		g.mustAdmin(first, protocol.PullMessage, firstPullFields("T"), "")
 
-		require.NoError(t, g.tryElect(3))
+		require.NoError(t, g.tryElect(rebuilt.current.Load().replication.ReplicaID()))
 		require.Equal(t, rebuilt, g.master("<three>"))
 		time.Sleep(time.Minute)
 		_, err := g.admin(rebuilt, protocol.PullMessage, firstPullFields("T"), "")
