@@ -146,7 +146,8 @@ func TestANewSlaveOfAMasterWithoutObjectsIsInSyncButSkipsNoMessages(t *testing.T
 		p.runSlave()
 		p.awaitInSync(1)
 		p.denied.Store(protocol.ExchangeBrokerHAInfo) // the master must not pass for one without an archive
-		time.Sleep(time.Minute)
+		require.NoError(t, p.master.stop())
+		p.startStaticMaster()
 		require.NoError(t, p.master.stop())
 		require.NoError(t, p.slave.stop())
 		p.masterDisk = p.slaveDisk
