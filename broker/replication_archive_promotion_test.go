@@ -78,9 +78,10 @@ func (p *virtualPair) takeOver(options archive.TakeoverOptions) error {
 }
 
 func TestASlaveThatIsPromotedWithoutItsMastersObjectsSkipsNoMessages(t *testing.T) {
+	const lacksPermission = "it may not poll the metadata version"
 	for name, fail := range map[string]func(*virtualPair){
-		"it cannot save the objects":           failCopies,
-		"it may not poll the metadata version": func(p *virtualPair) { p.denied.Store(protocol.ExchangeBrokerHAInfo) },
+		"it cannot save the objects": failCopies,
+		lacksPermission:              func(p *virtualPair) { p.denied.Store(protocol.ExchangeBrokerHAInfo) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
@@ -101,7 +102,14 @@ func TestASlaveThatIsPromotedWithoutItsMastersObjectsSkipsNoMessages(t *testing.
 					require.NoError(t, err)
 					require.NoError(t, vfs.WriteFile(p.masterDisk, archiveInStore+"/"+file.Name, data))
 				}
-				require.NoError(t, p.takeOver(archive.TakeoverOptions{}))
+				time.Sleep(2 * time.Minute)
+				require.True(t, p.master.archive.Report().LacksObjects, "a directory needs the takeover")
+				if err := p.takeOver(archive.TakeoverOptions{}); name == lacksPermission { // it has not got the store's ID
+					require.ErrorContains(t, err, "--force")
+					require.NoError(t, p.takeOver(archive.TakeoverOptions{Force: true}))
+				} else {
+					require.NoError(t, err)
+				}
 				p.awaitFirstMessages(protocol.Success)
 				require.NoError(t, p.master.stop())
 				p.startStaticMaster()

@@ -50,9 +50,9 @@ func archiveFailing(s *Snapshot, b *Broker) *Finding {
 		WayOut: say.T("Check that {1} can reach {2}, and its credentials, permissions and free space. Commit log files are kept until they are archived, which can fill the disk.", b.Addr, a.Location)}
 	switch blocked := time.Duration(a.BlockedMs) * time.Millisecond; {
 	case a.LacksObjects:
-		f.Level, f.cause, f.Since = Wrong, "lacks-objects", s.ago(a.FailingMs)
+		f.Level, f.cause, f.Since, f.grace = Wrong, "lacks-objects", s.ago(a.FailingMs), s.limits.FailureDuration
 		f.What = say.T("was promoted without its master's archive objects")
-		f.Evidence = say.T("Consumers wait at archived messages, and {1} archives nothing.", b.Addr)
+		f.Evidence = say.T("Consumers wait at archived messages, and {1} archives nothing. Last error: {2}", b.Addr, a.Error)
 		f.WayOut = say.T("Promote a replica that has the objects, or copy them and run rocketd archive takeover. With --drop-missing, consumers skip them.")
 	case a.ReadOnly:
 		f.cause, f.Since, f.grace = "read-only", s.ago(a.FailingMs), s.limits.Restart

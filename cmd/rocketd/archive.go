@@ -201,7 +201,8 @@ func archiveTakeoverCommand(file *string) *cobra.Command {
 				return err
 			}
 			if !related && !force {
-				return fmt.Errorf("nothing shows that the store in %s has written %s; if it has, add --force, and otherwise change archiveUrl", root, a.location)
+				return fmt.Errorf("nothing shows that the store in %s has written %s; if it or its master has, add --force, and otherwise change archiveUrl",
+					root, a.location)
 			}
 			return a.requestTakeover(cmd.OutOrStdout(), archive.TakeoverOptions{DropMissing: dropMissing, Force: force})
 		},

@@ -151,9 +151,8 @@ type TakeoverOptions struct {
 
 // RequestTakeover tells the master that uses the store in root, now or later, to become the archive's owner.
 func (c *Contents) RequestTakeover(fsys vfs.FS, root string, o TakeoverOptions) error {
-	if id := offlineWithState(fsys, root).identity.get(); id.awaitsObjects() && !o.DropMissing && !id.isCoveredBy(c.head) {
-		return errors.New("the store was a slave that did not have its master's objects, and this archive lacks that master's manifest; " +
-			"set the former master's archiveUrl or copy its archive directory, or give the objects up with --drop-missing")
+	if err := offlineWithState(fsys, root).identity.get().checkTakeover(c.head, o); err != nil {
+		return err
 	}
 	var takeovers int64
 	if c.head != nil {

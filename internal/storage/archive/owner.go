@@ -130,7 +130,7 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	sameStore := head != nil && head.Store == id.Store
 	if a.owner.takeover != nil {
 		c.owner = true
-		c.current = c.current || a.takeoverAdoptsAll(head, c.proven, sameStore)
+		c.current = c.current || a.takeoverAdoptsAll(c.proven, sameStore)
 	}
 	c.trustedEnd = c.proven + 1
 	if c.current {
@@ -150,13 +150,13 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 }
 
 // takeoverAdoptsAll reports whether a takeover accepts the unproven objects that precede the commit log.
-func (a *Archive) takeoverAdoptsAll(head *manifest, proven int64, sameStore bool) bool {
+func (a *Archive) takeoverAdoptsAll(proven int64, sameStore bool) bool {
 	forced := a.owner.takeover.isForced()
 	if a.catalogIsLost() { // a copy can no longer tell its objects from the owner's later ones
 		return forced
 	}
 	if a.leadsWithoutObjects() { // its catalog has none of those objects
-		return head != nil || forced
+		return sameStore || forced
 	}
 	return proven < 0 && (a.catalog.isEmpty() || (forced && !sameStore))
 }

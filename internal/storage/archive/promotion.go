@@ -35,16 +35,33 @@ func (a *Archive) leadsWithoutObjects() bool {
 // findsObjects reports whether a listing ends the wait for the former master's objects. head is nil if there is no manifest.
 // A directory needs a takeover, because it may be an outdated one of this replica.
 func (a *Archive) findsObjects(head *manifest, c *claim) bool {
-	id := a.identity.get()
-	if request := a.owner.takeover; request != nil {
-		return request.DropMissing || id.isCoveredBy(head)
+	id, request := a.identity.get(), a.owner.takeover
+	if request != nil && request.DropMissing {
+		return true
 	}
-	return a.shared() && id.isCoveredBy(head) && (c.current || c.proven >= id.LacksBefore)
+	isOwn := c.current || c.proven >= id.LacksBefore
+	return (a.shared() || request != nil) && isOwn && id.isCoveredBy(head)
 }
 
-// isCoveredBy reports whether a manifest's writer had the records that this store lacks. head may be nil.
+// isCoveredBy reports whether a manifest has all objects that precede this store's commit log. head may be nil. The end of the
+// writer's commit log proves nothing, because most messages are archived only just before their file is deleted.
 func (id *identity) isCoveredBy(head *manifest) bool {
-	return head != nil && head.LogEnd >= id.LacksBefore
+	return head != nil && head.LogStart >= id.LacksBefore
+}
+
+// checkTakeover fails if a takeover would leave this store waiting for its former master's objects.
+func (id *identity) checkTakeover(head *manifest, o TakeoverOptions) error {
+	const prefix = "the store was a slave that did not have its master's objects, and "
+	switch {
+	case !id.awaitsObjects() || o.DropMissing:
+		return nil
+	case !id.isCoveredBy(head):
+		return errors.New(prefix + "this archive does not show that it has them all; set the former master's archiveUrl or copy its " +
+			"current archive directory, or add --drop-missing to give up what this archive lacks")
+	case head.Store != id.Store && !o.Force:
+		return errors.New(prefix + "nothing shows that this archive is that master's; if it is, add --force")
+	}
+	return nil
 }
 
 // finishPromotion must follow the listing that has added the objects to the catalog.

@@ -26,8 +26,10 @@ func TestPromotedSlaveWaitsUntilItIsGivenItsMastersBucket(t *testing.T) {
 	disk := diskWithoutObjects(t, startReplica(t, goldenDisk(t, catalog), "master", bucket, nil))
 	promoted := openReplica(t, disk, "slave", wrong, nil)
 	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
-	require.False(t, promoted.Known())
+	require.Zero(t, promoted.Retained("T", 0), "the former master may have archived any topic")
 
+	_, err := promoted.Serve(t.Context(), `{"kind":"objects"}`)
+	require.ErrorIs(t, err, ErrUnavailable)
 	other := vfs.NewMem()
 	require.NoError(t, other.MkdirAll("/store"))
 	slave := startReplica(t, other, "other", wrong, promoted)
@@ -39,26 +41,61 @@ func TestPromotedSlaveWaitsUntilItIsGivenItsMastersBucket(t *testing.T) {
 	requireGoldenMessages(t, promoted)
 }
 
+func TestSlaveOfAPromotedMasterThatCannotListItsArchiveIsInSync(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	disk, other := diskWithoutObjects(t, startReplica(t, goldenDisk(t, catalog), "master", nil, nil)), vfs.NewMem()
+	promoted := openReplica(t, disk, "slave", nil, nil)
+	require.True(t, promoted.Report().LacksObjects)
+	require.NoError(t, other.MkdirAll("/store"))
+	require.NoError(t, startReplica(t, other, "other", nil, promoted).CheckInSync())
+}
+
+// spanningLog has the records of laterLog, and some before them.
+type spanningLog struct{ laterLog }
+
+func (l spanningLog) Bounds() Bounds {
+	bounds := l.laterLog.Bounds()
+	bounds.Start -= 100
+	return bounds
+}
+
+func TestPromotedSlaveAcceptsOnlyAManifestFromAfterTheDeletionOfWhatItLacks(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	bucket := NewDirectory(goldenDisk(t, nil), "/bucket")
+	master := openReplica(t, goldenDisk(t, catalog), "master", bucket, nil)
+	master.log = spanningLog{}
+	require.NoError(t, master.begin(t.Context()))
+	disk := diskWithoutObjects(t, master)
+	contents, err := ReadContents(t.Context(), bucket)
+	require.NoError(t, err)
+	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{Force: true}), "--drop-missing", "before its first start as master")
+	promoted := openReplica(t, disk, "slave", bucket, nil)
+	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
+
+	master.log = laterLog{}
+	require.NoError(t, master.publish(t.Context()))
+	promoted.log = muchLaterLog{} // its own retention does not make the manifest outdated
+	promoted.Lead()
+	require.NoError(t, promoted.begin(t.Context()))
+	requireGoldenMessages(t, promoted)
+}
+
 // muchLaterLog begins after the end of laterLog.
 type muchLaterLog struct{ laterLog }
 
 func (muchLaterLog) Bounds() Bounds { return Bounds{Start: 2 << 20, End: 2 << 20, FileBytes: 1 << 20} }
 
-func TestPromotedSlaveDoesNotAcceptAnOutdatedCopyOfTheArchive(t *testing.T) {
+func TestPromotedSlaveDoesNotAdoptTheBucketOfAnotherStore(t *testing.T) {
 	_, catalog := golden(t, catalogFile)
 	bucket := NewDirectory(goldenDisk(t, nil), "/bucket")
 	disk := diskWithoutObjects(t, startReplica(t, goldenDisk(t, catalog), "master", bucket, nil))
 	promoted := openReplica(t, disk, "slave", bucket, nil)
-	promoted.log = muchLaterLog{}
-	promoted.identity.set(func(id *identity) { id.LacksBefore = 0 })
-	promoted.Lead()
+	promoted.identity.set(func(id *identity) { id.join("another") })
 	require.NoError(t, promoted.Save())
-	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
-
 	contents, err := ReadContents(t.Context(), bucket)
 	require.NoError(t, err)
-	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{Force: true}), "--drop-missing")
-	require.NoError(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{DropMissing: true}))
-	require.NoError(t, promoted.begin(t.Context()))
-	requireGoldenMessages(t, promoted)
+	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{}), "--force")
+	require.NoError(t, writeJSON(disk, "/store/"+takeoverName, takeover{Takeovers: 1})) // as if it was meant for another archiveUrl
+	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
+	require.False(t, promoted.Known())
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// publish.go: writes a new manifest when the objects, the deleted topics, the metadata or the epoch have changed, and deletes
-// the files of earlier ones.
+// publish.go: writes a new manifest when the objects, the deleted topics, the metadata, the epoch or the start of the commit
+// log have changed, and deletes the files of earlier ones.
 
 package archive
 
@@ -78,7 +78,7 @@ func (a *Archive) publish(ctx context.Context) error {
 	}
 	id, bounds, now := a.identity.get(), a.log.Bounds(), a.deps.Clock.Now()
 	// Replicas can share a directory, and need not replace each other's manifests.
-	changed := p.last == nil || head == nil || (head != p.last && a.shared()) || e != p.last.name.epoch ||
+	changed := p.last == nil || head == nil || (head != p.last && a.shared()) || e != p.last.name.epoch || bounds.Start != p.last.LogStart ||
 		version != p.catalogVersion || !maps.Equal(id.Deleted, p.last.Deleted) || !slices.Equal(p.expired, p.last.Expired)
 	if !changed && now.Sub(p.metadataAt) < a.metadataInterval() {
 		return nil

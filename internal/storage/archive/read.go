@@ -28,10 +28,12 @@ type Chunk struct {
 	ends  *partKey // the block whose end the chunk reaches, if any
 }
 
-// has is catalog.has, except that a replica's catalog is not complete before it has its master's objects.
+// has is catalog.has, except that a replica without its master's objects knows neither them nor their topics: its own
+// configuration may lack the master's archive keys.
 func (a *Archive) has(q Queue) (spans, complete, trusted bool) {
 	spans, complete, trusted = a.catalog.has(q)
-	return spans, complete && !a.AwaitsObjects(), trusted
+	hasObjects := !a.AwaitsObjects()
+	return spans, complete && hasObjects, trusted && hasObjects
 }
 
 // inspect calls read with a queue's spans, and returns an error if the queue may have others.

@@ -190,7 +190,12 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		}
 		return nil
 	}
-	a.identity.set(func(id *identity) { id.MasterArchives, id.LacksBefore = true, 0 })
+	logStart := a.log.Bounds().Start
+	a.identity.set(func(id *identity) {
+		if id.MasterArchives, id.LacksBefore = true, 0; !id.Complete {
+			id.LacksBefore = logStart
+		}
+	})
 	master := &peer{call: call}
 	if err := master.fetch(ctx, peerRequest{Kind: requestState}, &master.masterState); err != nil {
 		a.inUse.CompareAndSwap(false, a.AwaitsObjects())
@@ -234,8 +239,8 @@ func (a *Archive) CheckInSync() error {
 		return errAwaitsObjects
 	case master == nil || a.identity.get().Complete:
 		return nil
-	case master.ReadOnly && (bounds.Start > 0 || bounds.End == 0): // it serves no objects until a takeover, and sends must not wait for that
-		return nil
+	case (master.ReadOnly || master.LacksObjects) && (bounds.Start > 0 || bounds.End == 0):
+		return nil // it serves no objects until a takeover, and sends must not wait for that
 	case bounds.End == 0 && master.LogStart == 0:
 		return nil
 	case bounds.End > 0 && master.Oldest >= bounds.Start: // this commit log has all archived messages

@@ -6,7 +6,6 @@ package archive
 
 import (
 	"cmp"
-	"errors"
 	"time"
 
 	"rocketd/internal/base/metrics"
@@ -40,7 +39,7 @@ func (a *Archive) Report() *diagnostics.Archive {
 	r := &diagnostics.Archive{
 		Location: a.cfg.Location, Shared: a.shared(), Known: a.Known(), BlockedMs: a.due.blockedFor(now).Milliseconds(),
 		Lost: a.local.get().recentlyLost(now.UnixMilli()), OnLogPartition: a.OnLogPartition(),
-		LacksObjects: errors.Is(a.checkOwner(), errLacksObjects),
+		LacksObjects: a.leadsWithoutObjects(),
 	}
 	if summary := a.expiry.summary.Load(); summary != nil {
 		r.Pending, r.CompactedBytes = summary.pending, summary.compactedBytes
