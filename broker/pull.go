@@ -27,6 +27,7 @@ import (
 	"rocketd/internal/cluster/clientrelay"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -165,7 +166,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		healing.Then(func() { c.Resume(func() (any, error) { return b.pullOnce(c, request, p) }) })
 		return nil, remoting.Parked
 	} else if err != nil {
-		return nil, b.readError(err)
+		return b.failPull(c, h, result, err)
 	}
 	result.NextBeginOffset, result.MinOffset, result.MaxOffset = batch.NextOffset, batch.MinOffset, batch.MaxOffset
 	b.recordPull(c, h, batch, match, p.first, client.ClientID != "")
@@ -200,6 +201,18 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		}
 	}
 	c.SetStatus(code, status.String())
+	return result, nil
+}
+
+// failPull responds to a pull whose read has failed. A slave sends the consumer to its master, which may have the archived
+// messages. That needs a pull result, because a client stays with its Broker after an error.
+func (b *Broker) failPull(c *remoting.Call, h *protocol.PullHeader, result *protocol.PullResult, err error) (*protocol.PullResult, error) {
+	if !errors.Is(err, archive.ErrUnavailable) || b.replication.ConnectedMaster() == "" {
+		return nil, b.readError(err)
+	}
+	result.NextBeginOffset = h.QueueOffset
+	result.MinOffset, result.MaxOffset, _ = b.store.QueueRange(h.Topic, h.QueueID)
+	c.SetStatus(protocol.PullRetryImmediately, err.Error())
 	return result, nil
 }
 

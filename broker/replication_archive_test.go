@@ -256,3 +256,26 @@ func TestASlaveThatFailsToJoinLeavesAnotherOnItsHostInSync(t *testing.T) {
 		})
 	}
 }
+
+func TestASlaveThatCannotReadAnArchivedMessageSendsTheConsumerToItsMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutSlave(t)
+		failCopies(p)
+		p.slave = p.run(p.slaveDisk, func(c *Config) {
+			c.BrokerID, c.BrokerRole, c.BindAddress, c.SlaveReadEnable = 1, store.Slave, "slave", true
+		})
+		p.slave.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
+		time.Sleep(2 * time.Minute)
+		resp := p.callSlave(protocol.PullMessage, firstPullFields("T"))
+		require.Equal(t, protocol.PullRetryImmediately, resp.Code, resp.Remark)
+		for _, field := range []string{"nextBeginOffset", "suggestWhichBrokerId"} {
+			value, _ := resp.Field(field)
+			require.Equal(t, "0", value, field)
+		}
+
+		require.NoError(t, p.master.stop())
+		time.Sleep(time.Second)
+		require.Equal(t, protocol.ServiceNotAvailable, p.callSlave(protocol.PullMessage, firstPullFields("T")).Code)
+		p.slaveDisk.SetFault(nil)
+	})
+}
