@@ -35,12 +35,18 @@ func (p *peer) objectsBefore(ctx context.Context, phyOffset int64) (names nameSe
 	return names, sizes, nil
 }
 
+// hasCopiedAll is false for a new slave, and for one that has failed to replace its damaged objects. The latter stays Complete,
+// because it knows what it lacks.
+func (a *Archive) hasCopiedAll(master *peer) bool {
+	return a.identity.get().Complete && (!a.replica.copying.Load() || !master.servesObjects())
+}
+
 func (a *Archive) catchUpIsDue(master *peer) bool {
 	if !master.servesObjects() || a.log.Bounds().End == 0 {
 		return false
 	}
 	elapsed := a.deps.Clock.Since(a.replica.comparedAt)
-	return !a.identity.get().Complete || elapsed >= fullListInterval || (elapsed >= listInterval && len(a.catalog.faulty()) > 0)
+	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && len(a.catalog.faulty()) > 0)
 }
 
 func (a *Archive) catchUp(ctx context.Context) error {
@@ -76,16 +82,19 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		case isObjectFault(err): // the master lacks it too
 			allCopied = false
 		case err != nil:
-			return errors.Join(fmt.Errorf("failed to copy %s from the master: %w", name, err), a.setComplete(false))
+			a.replica.copying.Store(true)
+			return fmt.Errorf("failed to copy %s from the master: %w", name, err)
 		case a.deps.Clock.Since(began) > maxCopyTime && a.catalog.isHealthy(name):
+			a.replica.copying.Store(true)
 			a.wake.Notify()
-			return a.setComplete(false)
+			return nil
 		}
 	}
 	if allCopied { // the master's objects replace this slave's other ones
 		a.giveUp(a.catalog.faulty().before(min(bounds.Start, master.LogStart)).without(theirs))
 	}
 	a.replica.comparedAt = began
+	a.replica.copying.Store(false)
 	if len(lacking) == 0 && a.identity.get().Complete {
 		return nil
 	}

@@ -55,6 +55,8 @@ func (id *identity) checkTakeover(head *manifest, o TakeoverOptions) error {
 	switch {
 	case !id.awaitsObjects() || o.DropMissing:
 		return nil
+	case id.LacksBefore == 0:
+		return errors.New(prefix + "has not recorded which ones it lacks; start it as master first")
 	case !id.isCoveredBy(head):
 		return errors.New(prefix + "this archive does not show that it has them all; set the former master's archiveUrl or copy its " +
 			"current archive directory, or add --drop-missing to give up what this archive lacks")

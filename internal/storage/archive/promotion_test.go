@@ -99,3 +99,32 @@ func TestPromotedSlaveDoesNotAdoptTheBucketOfAnotherStore(t *testing.T) {
 	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
 	require.False(t, promoted.Known())
 }
+
+func TestTakeoverIsRejectedWhileASlaveHasNotRecordedWhatItLacks(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
+	disk := diskWithoutObjects(t, master)
+	slave := openReplica(t, disk, "slave", nil, master)
+	slave.identity.set(func(id *identity) { id.LacksBefore = 0 }) // as before its first record
+	require.NoError(t, slave.Save())
+	contents, err := ReadContents(t.Context(), master.objects)
+	require.NoError(t, err)
+	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{}), "start it as master first")
+}
+
+func TestSlaveThatFailsToReplaceAnObjectIsOutOfSyncButWritesAsMaster(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), goldenDisk(t, catalog)
+	slave := startReplica(t, disk, "slave", nil, master)
+	require.NoError(t, slave.catchUp(t.Context()))
+	require.NoError(t, slave.objects.Remove(t.Context(), master.catalog.all(0)[0].name.String()))
+	slave = startReplica(t, disk, "slave", nil, master)
+	slave.objects = readOnlyBucket{slave.objects}
+	require.Error(t, slave.catchUp(t.Context()))
+	require.Error(t, slave.CheckInSync())
+
+	promoted := startReplica(t, disk, "slave", nil, nil)
+	require.True(t, promoted.writes())
+	_, err := promoted.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
+	require.ErrorIs(t, err, ErrUnavailable)
+}

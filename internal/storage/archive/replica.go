@@ -74,6 +74,7 @@ type replicaState struct {
 	// legacyMaster says that the master writes no manifests: it runs Apache RocketMQ or 0.2.0, or uses no archive.
 	legacyMaster atomic.Bool
 	offers       chan objectName
+	copying      atomic.Bool // the last round has left objects to copy
 
 	comparedAt time.Time // only Run uses it
 }
@@ -237,7 +238,7 @@ func (a *Archive) CheckInSync() error {
 	switch {
 	case master == nil && a.AwaitsObjects(): // it has restarted
 		return errAwaitsObjects
-	case master == nil || a.identity.get().Complete:
+	case master == nil || a.hasCopiedAll(master):
 		return nil
 	case (master.ReadOnly || master.LacksObjects) && (bounds.Start > 0 || bounds.End == 0):
 		return nil // it serves no objects until a takeover, and sends must not wait for that
