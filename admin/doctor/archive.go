@@ -53,7 +53,7 @@ func archiveFailing(s *Snapshot, b *Broker) *Finding {
 		f.Level, f.cause, f.Since, f.grace = Wrong, "lacks-objects", s.ago(a.FailingMs), s.limits.FailureDuration
 		f.What = say.T("was promoted without its master's archive objects")
 		f.Evidence = say.T("Consumers wait at archived messages, and {1} archives nothing. Last error: {2}", b.Addr, a.Error)
-		f.WayOut = say.T("Promote a replica that has the objects, or copy them and run rocketd archive takeover. With --drop-missing, consumers skip them.")
+		f.WayOut = say.T("Promote an in-sync slave that has the objects, or copy them and run rocketd archive takeover. With --drop-missing, consumers skip them.")
 	case a.ReadOnly:
 		f.cause, f.Since, f.grace = "read-only", s.ago(a.FailingMs), s.limits.Restart
 		f.What, f.Evidence = say.T("does not own its archive, and archives nothing"), say.T("Last error: {1}", a.Error)

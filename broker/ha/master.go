@@ -304,6 +304,8 @@ func (m *Master) startOffset(offset int64) (int64, error) {
 	case offset == WholeLog && marks.Appended == 0: // both are empty, and the slave could not query this master
 	case offset < 0 || offset > marks.Appended:
 		return 0, fmt.Errorf("the slave's max offset %d is beyond the master's, so the commit logs have diverged", offset)
+	case offset == WholeLog && offset < marks.Min:
+		return 0, fmt.Errorf("the slave is empty, and has requested an offset below the master's min offset %d; it needs namesrvAddr to query that offset", marks.Min)
 	case offset < marks.Min:
 		return 0, fmt.Errorf("the slave's max offset %d is below the master's min offset %d", offset, marks.Min)
 	}

@@ -80,7 +80,7 @@ func (a brokerArchive) checkNotEmpty() error {
 
 func (a brokerArchive) requestTakeover(out io.Writer, options archive.TakeoverOptions) error {
 	if err := a.RequestTakeover(vfs.OS, a.cfg.StorePathRootDir, options); err != nil {
-		return err
+		return fmt.Errorf("cannot take over %s: %w", a.location, err)
 	}
 	fmt.Fprintf(out, "The Broker will take over %s when it starts as master, or within two minutes if it is the master now.\n", a.location)
 	if a.TimeMs != 0 {

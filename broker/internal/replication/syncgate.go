@@ -167,7 +167,7 @@ func (s *slave) checkInSync(ctx context.Context) error {
 		}
 	}
 	if !s.syncedOnce.Load() || s.stale.Load() {
-		return errors.New("this slave has not replicated its master's metadata")
+		return errors.Join(errors.New("this slave has not replicated its master's metadata"), s.features.checkInSync())
 	}
 	if s.epoch != nil {
 		if c, ok := s.epoch.mode.(*ControllerMode); ok && c.config.Learner {

@@ -10,9 +10,8 @@ import (
 	"errors"
 )
 
-var errLacksObjects = errors.New("this Broker was promoted before it had its master's objects; promote a replica that has them; " +
-	"or set the former master's archiveUrl or copy its archive directory, and run rocketd archive takeover; " +
-	"or give them up with rocketd archive takeover --drop-missing")
+var errLacksObjects = errors.New("this Broker was promoted before it had its master's objects; " +
+	"set that master's archiveUrl or copy its archive, and run rocketd archive takeover; --drop-missing gives them up")
 
 // Lead must be called on a master before its first append.
 func (a *Archive) Lead() {
