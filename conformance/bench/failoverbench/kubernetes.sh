@@ -251,6 +251,7 @@ apply_over_one_pod() {
 	keep --set-string 'broker.env[0].name=ROCKETD_BIND_ADDRESS,broker.env[0].value=0.0.0.0'
 	(chart=$last_chart && render --no-hooks) | kubectl apply -f -
 	await_rollout
+	until mqadmin --strict clusterList; do sleep 1; done # the name and the address of a new Service work only after a delay
 	render --set image.tag=missing | kubectl apply -f -
 	until kubectl get pods -l rocketd/render | grep ErrImageNeverPull; do sleep 2; done
 	mqadmin --strict clusterList | grep broker-a
