@@ -193,7 +193,8 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 	}
 	logStart := a.log.Bounds().Start
 	a.identity.set(func(id *identity) {
-		if id.MasterArchives, id.LacksBefore = true, 0; !id.Complete {
+		id.MasterArchives, id.LacksBefore = true, 0
+		if !id.Complete {
 			id.LacksBefore = logStart
 		}
 	})
