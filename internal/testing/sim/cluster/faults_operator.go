@@ -146,6 +146,9 @@ func (f *fault) restoreDisk() {
 		truncated := f.truncatedSince(h, backup)
 		f.swapDisk(h, backup, "a backup")
 		f.group.mayDiverge = truncated // without election/ the Broker does not know where to truncate
+		if truncated {
+			f.settle() // which replaces a diverged store; until then no election of this host succeeds
+		}
 		f.rejoin(h)
 		f.group.mayDiverge = false
 	}
