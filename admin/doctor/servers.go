@@ -229,7 +229,7 @@ func slaveLacksMetadata(_ *Snapshot, b *Broker) *Finding {
 			return &Finding{
 				Level: Watch, What: say.T("a slave does not replicate topics, groups and offsets"),
 				Evidence: say.T("The master reports {1} as out of sync, although it replicates the commit log.", slave.Addr),
-				WayOut:   say.T("See the slave's broker.log. Check its internal credentials, and that it can reach the master's listenPort. With an archive, check archiveUrl too."),
+				WayOut:   say.T("See the slave's broker.log. Check its internal credentials, and that it can reach the master's listenPort."),
 				Command:  say.Command("haStatus", "-b", b.Addr),
 			}
 		}
