@@ -70,7 +70,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		return a.adoptCommonObject(ctx, theirs)
 	}
 	lacking := slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
-	if !a.identity.get().Complete {
+	if !a.hasCopiedAll(master) {
 		a.expect(lacking) // so that a promotion skips none of their messages
 	}
 	allCopied := true

@@ -128,3 +128,16 @@ func TestSlaveThatFailsToReplaceAnObjectIsOutOfSyncButWritesAsMaster(t *testing.
 	_, err := promoted.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
 	require.ErrorIs(t, err, ErrUnavailable)
 }
+
+func TestCompleteSlaveRecordsAnUnknownObjectThatItFailsToCopy(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
+	require.NoError(t, disk.MkdirAll("/store"))
+	slave := startReplica(t, disk, "slave", nil, master)
+	require.NoError(t, slave.setComplete(true))
+	slave.objects = readOnlyBucket{slave.objects}
+	for range 2 {
+		require.Error(t, slave.catchUp(t.Context()))
+	}
+	require.Equal(t, master.catalog.names(0, maxOffset), slave.catalog.faulty(), "a promotion must not skip its messages")
+}
