@@ -70,12 +70,23 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		return a.adoptCommonObject(ctx, theirs)
 	}
 	lacking := slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
-	if !a.hasCopiedAll(master) {
-		a.expect(lacking) // so that a promotion skips none of their messages
+	// A promotion skips no message of an expected object. A complete slave usually has those messages in objects of its own, so
+	// it expects the master's only after it has found one that it needs.
+	expected := !a.hasCopiedAll(master)
+	if expected {
+		a.expect(lacking)
 	}
 	allCopied := true
-	for _, name := range lacking {
-		err := a.copyObject(ctx, master, name, sizes[name.String()], bounds.FileBytes)
+	for i, name := range lacking {
+		size := sizes[name.String()]
+		needed, err := a.needsCopy(ctx, master, name, size, bounds.FileBytes)
+		if needed {
+			if !expected {
+				a.expect(lacking[i:])
+				expected = true
+			}
+			err = a.copyObject(ctx, master, name, size)
+		}
 		switch {
 		case errors.Is(err, errMasterAway) || ctx.Err() != nil:
 			return nil //nolint:nilerr // the next round continues
@@ -131,22 +142,29 @@ func (a *Archive) setComplete(complete bool) error {
 	return a.identity.save()
 }
 
-// copyObject adds one of the master's objects to the catalog, unless other objects have its messages.
-func (a *Archive) copyObject(ctx context.Context, master *peer, name objectName, size, fileBytes int64) error {
-	if known, _ := a.catalog.get(name); known == nil {
-		if x, err := readIndex(ctx, a.objects, name, size); err == nil { // the directory was kept or copied
-			a.save(a.accept(name, size, x.summary(), false)...)
-			return nil
-		}
-		x, err := readIndex(ctx, master, name, size)
-		if err != nil {
-			return err
-		}
-		if a.catalog.covers(x.summary(), fileBytes) {
-			a.markCovered(name)
-			return nil
-		}
+// needsCopy reports whether this slave must copy one of the master's objects. Otherwise it adds the object to the catalog if the
+// directory has it, or records that other objects have its messages.
+func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, size, fileBytes int64) (bool, error) {
+	if known, _ := a.catalog.get(name); known != nil {
+		return true, nil
 	}
+	if x, err := readIndex(ctx, a.objects, name, size); err == nil { // the directory was kept or copied
+		a.save(a.accept(name, size, x.summary(), false)...)
+		return false, nil
+	}
+	x, err := readIndex(ctx, master, name, size)
+	if err != nil {
+		return false, err
+	}
+	if a.catalog.covers(x.summary(), fileBytes) {
+		a.markCovered(name)
+		return false, nil
+	}
+	return true, nil
+}
+
+// copyObject downloads and verifies one of the master's objects, and adds it to the catalog.
+func (a *Archive) copyObject(ctx context.Context, master *peer, name objectName, size int64) error {
 	if err := vfs.MkdirAllSync(a.fs, path.Dir(a.spool)); err != nil {
 		return err
 	}

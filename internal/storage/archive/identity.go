@@ -45,7 +45,7 @@ type identity struct {
 	Slave bool `json:"slave,omitempty"`
 	// MasterArchives says that a master of this store has announced an archive.
 	MasterArchives bool `json:"masterArchives,omitempty"`
-	// LacksBefore is the start of the commit log of a slave without its master's objects. It stays fixed after a promotion.
+	// LacksBefore is where the commit log began when this replica became master without its master's objects.
 	LacksBefore int64 `json:"lacksBefore,omitempty"`
 
 	Complete bool             `json:"complete,omitempty"`      // this replica has its master's objects

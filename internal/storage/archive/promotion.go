@@ -24,6 +24,9 @@ func (a *Archive) Lead() {
 			id.Complete, id.LacksBefore = true, 0
 		}
 	})
+	if a.AwaitsObjects() {
+		_ = a.identity.save() // for the takeover command; Save tries again
+	}
 }
 
 // leadsWithoutObjects reports whether this is such a master.
@@ -45,7 +48,7 @@ func (a *Archive) findsObjects(head *manifest, c *claim) bool {
 // isCoveredBy reports whether a manifest has all objects that precede this store's commit log. head may be nil. The end of the
 // writer's commit log proves nothing, because most messages are archived only just before their file is deleted.
 func (id *identity) isCoveredBy(head *manifest) bool {
-	return head != nil && head.LogStart >= id.LacksBefore
+	return head != nil && id.LacksBefore > 0 && head.LogStart >= id.LacksBefore
 }
 
 // checkTakeover fails if a takeover would leave this store waiting for its former master's objects.

@@ -3,6 +3,8 @@
 package archive
 
 import (
+	"context"
+	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -66,11 +68,11 @@ func TestPromotedSlaveAcceptsOnlyAManifestFromAfterTheDeletionOfWhatItLacks(t *t
 	master.log = spanningLog{}
 	require.NoError(t, master.begin(t.Context()))
 	disk := diskWithoutObjects(t, master)
-	contents, err := ReadContents(t.Context(), bucket)
-	require.NoError(t, err)
-	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{Force: true}), "--drop-missing", "before its first start as master")
 	promoted := openReplica(t, disk, "slave", bucket, nil)
 	require.ErrorIs(t, promoted.begin(t.Context()), errLacksObjects)
+	contents, err := ReadContents(t.Context(), bucket)
+	require.NoError(t, err)
+	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{Force: true}), "--drop-missing")
 
 	master.log = laterLog{}
 	require.NoError(t, master.publish(t.Context()))
@@ -78,6 +80,19 @@ func TestPromotedSlaveAcceptsOnlyAManifestFromAfterTheDeletionOfWhatItLacks(t *t
 	promoted.Lead()
 	require.NoError(t, promoted.begin(t.Context()))
 	requireGoldenMessages(t, promoted)
+}
+
+func TestPromotedSlaveCountsTheFilesThatItDeletedWhileItWasDisconnected(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	bucket := NewDirectory(goldenDisk(t, nil), "/bucket")
+	master := startReplica(t, goldenDisk(t, catalog), "master", bucket, nil)
+	slave := openReplica(t, diskWithoutObjects(t, master), "slave", nil, master)
+	require.NoError(t, slave.setComplete(false))
+	slave.log, slave.objects, slave.cfg.Bucket = muchLaterLog{}, bucket, bucket
+	slave.deps.IsMaster = func() bool { return true }
+	require.ErrorIs(t, slave.begin(t.Context()), errLacksObjects, "before Lead")
+	slave.Lead()
+	require.ErrorIs(t, slave.begin(t.Context()), errLacksObjects)
 }
 
 // muchLaterLog begins after the end of laterLog.
@@ -100,13 +115,10 @@ func TestPromotedSlaveDoesNotAdoptTheBucketOfAnotherStore(t *testing.T) {
 	require.False(t, promoted.Known())
 }
 
-func TestTakeoverIsRejectedWhileASlaveHasNotRecordedWhatItLacks(t *testing.T) {
+func TestTakeoverIsRejectedUntilASlaveWithoutObjectsHasStartedAsMaster(t *testing.T) {
 	_, catalog := golden(t, catalogFile)
 	master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
 	disk := diskWithoutObjects(t, master)
-	slave := openReplica(t, disk, "slave", nil, master)
-	slave.identity.set(func(id *identity) { id.LacksBefore = 0 }) // as before its first record
-	require.NoError(t, slave.Save())
 	contents, err := ReadContents(t.Context(), master.objects)
 	require.NoError(t, err)
 	require.ErrorContains(t, contents.RequestTakeover(disk, "/store", TakeoverOptions{}), "start it as master first")
@@ -136,8 +148,25 @@ func TestCompleteSlaveRecordsAnUnknownObjectThatItFailsToCopy(t *testing.T) {
 	slave := startReplica(t, disk, "slave", nil, master)
 	require.NoError(t, slave.setComplete(true))
 	slave.objects = readOnlyBucket{slave.objects}
-	for range 2 {
-		require.Error(t, slave.catchUp(t.Context()))
-	}
+	require.Error(t, slave.catchUp(t.Context()))
 	require.Equal(t, master.catalog.names(0, maxOffset), slave.catalog.faulty(), "a promotion must not skip its messages")
+}
+
+func TestCompleteSlaveRecordsAnUnknownObjectBeforeItsMasterFailsDuringTheCopy(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
+	require.NoError(t, disk.MkdirAll("/store"))
+	slave := startReplica(t, disk, "slave", nil, master)
+	require.NoError(t, slave.setComplete(true))
+	require.NoError(t, slave.Follow(t.Context(), func(ctx context.Context, request string) ([]byte, error) {
+		if _, err := disk.Stat(slave.spool); err == nil { // the download has begun
+			return nil, net.ErrClosed
+		}
+		return master.Serve(ctx, request)
+	}))
+	require.NoError(t, slave.catchUp(t.Context()))
+
+	promoted := startReplica(t, disk, "slave", nil, nil)
+	require.Equal(t, master.catalog.names(0, maxOffset), promoted.catalog.faulty())
+	require.False(t, promoted.Known())
 }

@@ -191,13 +191,7 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		}
 		return nil
 	}
-	logStart := a.log.Bounds().Start
-	a.identity.set(func(id *identity) {
-		id.MasterArchives, id.LacksBefore = true, 0
-		if !id.Complete {
-			id.LacksBefore = logStart
-		}
-	})
+	a.identity.set(func(id *identity) { id.MasterArchives, id.LacksBefore = true, 0 })
 	master := &peer{call: call}
 	if err := master.fetch(ctx, peerRequest{Kind: requestState}, &master.masterState); err != nil {
 		a.inUse.CompareAndSwap(false, a.AwaitsObjects())
