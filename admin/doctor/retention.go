@@ -78,8 +78,7 @@ func (b *Broker) describeRetention(topic string) string {
 	return strings.Join(settings, ", ")
 }
 
-// keepsLonger returns a master of b's cluster that keeps a topic longer than b, or nil. fileReservedTime alone makes no difference,
-// because it follows the size of each disk.
+// keepsLonger returns a master of b's cluster that keeps a topic longer than b, or nil.
 func keepsLonger(t *Topic, b *Broker) *Broker {
 	if t.System || !slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Broker == b }) {
 		return nil
@@ -89,18 +88,41 @@ func keepsLonger(t *Topic, b *Broker) *Broker {
 		if other == b || other.ID != ask.MasterID || other.Cluster != b.Cluster || !other.canArchive {
 			continue
 		}
-		localHours := positive(b.Config["fileReservedTime"])
-		consumed, unconsumed := b.keptHours(t.Name, localHours)
-		if otherConsumed, otherUnconsumed := other.keptHours(t.Name, localHours); consumed < otherConsumed || unconsumed < otherUnconsumed {
+		if b.keepsShorter(t.Name, other) {
 			return other
 		}
 	}
 	return nil
 }
 
-func retentionDiffers(s *Snapshot, b *Broker) *Finding {
-	if b.ID != ask.MasterID || !b.canArchive {
+// keepsShorter compares the retention of a topic, or with "" that of the topics without attributes. fileReservedTime alone makes no
+// difference, because it follows the size of each disk.
+func (b *Broker) keepsShorter(topic string, other *Broker) bool {
+	localHours := positive(b.Config["fileReservedTime"])
+	consumed, unconsumed := b.keptHours(topic, localHours)
+	otherConsumed, otherUnconsumed := other.keptHours(topic, localHours)
+	return consumed < otherConsumed || unconsumed < otherUnconsumed
+}
+
+// slaveRetentionDiffers compares only the configuration, because topic attributes are replicated.
+func slaveRetentionDiffers(slave, master *Broker) *Finding {
+	if master == nil || !master.canArchive || !slave.keepsShorter("", master) {
 		return nil
+	}
+	return &Finding{
+		detail: slave.Addr, Level: Watch, What: say.T("a slave keeps messages for a shorter time than its master"),
+		Evidence: say.T("{1} has {2}, but its master has {3}. After a promotion, consumers can skip archived messages.",
+			slave.Addr, slave.describeRetention(""), master.describeRetention("")),
+		WayOut: say.T("Give all replicas the same archiveReservedTime and archiveUnconsumedTime."),
+	}
+}
+
+func retentionDiffers(s *Snapshot, b *Broker) *Finding {
+	if !b.canArchive {
+		return nil
+	}
+	if b.ID != ask.MasterID {
+		return slaveRetentionDiffers(b, s.serving[b.Name])
 	}
 	var names []string
 	for name, t := range s.topics {

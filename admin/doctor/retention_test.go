@@ -29,6 +29,23 @@ func TestTheMasterWithTheShorterRetentionIsReported(t *testing.T) {
 	}
 }
 
+func TestASlaveWithAShorterRetentionThanItsMasterIsReported(t *testing.T) {
+	const config = "archiveUrl=\nfileReservedTime=72\n"
+	for slave, want := range map[string]string{
+		"archiveReservedTime=720": "", "archiveReservedTime=720\nfileReservedTime=24": "", "archiveReservedTime=800": "",
+		"": "watch retention-differs", "archiveReservedTime=100": "watch retention-differs",
+	} {
+		p := newFixture()
+		p.master.Config = config + "archiveReservedTime=720"
+		p.Brokers["slave:1"] = &asktest.Broker{Name: "a", ID: 1, Config: config + slave}
+		p.diagnose(0)
+		require.Equal(t, want, p.diagnose(time.Second), slave)
+		if want != "" {
+			require.Contains(t, p.firstFindingText(), "but its master has fileReservedTime=72, archiveReservedTime=720")
+		}
+	}
+}
+
 func TestEachAttributeCanMakeRetentionDiffer(t *testing.T) {
 	ascending := []topicRetention{{expirySeconds: 60, reserveHours: 9000}, {}, {reserveHours: 365}, {reserveHours: 8760}, {compacted: true}}
 	master := func(r topicRetention) *Broker {

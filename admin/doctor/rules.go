@@ -57,7 +57,7 @@ var warningRules = []rule{
 	newRule("users-differ", "Masters differ in users or ACLs", "Repeat the missed changes", brokers(accountsDiffer)),
 	newRule("topics-differ", "A master lacks topics", "Run `resources apply`", brokers(topicsDiffer)),
 	newRule("groups-differ", "Masters differ in group settings", "Run `resources apply`", brokers(groupsDiffer)),
-	newRule("retention-differs", "Masters differ in retention", "Make it equal", brokers(retentionDiffers)),
+	newRule("retention-differs", "Brokers differ in retention", "Make it equal", brokers(retentionDiffers)),
 	newRule("reserve-time-ignored", "A Broker ignores `reserve.time`", "Raise `fileReservedTime`", brokers(reserveTimeIgnored)),
 	newRule("archive-deletion-pending", "Lowered retention will delete archived messages", "Revert within 23 hours", brokers(archiveDeletionPending)),
 	newRule("archive-fills-disk", "The archive exceeds the free space", "Move it", brokers(archiveFillsDisk)),
