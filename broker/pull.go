@@ -162,8 +162,11 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		Topic: h.Topic, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(min(max(h.MaxMsgNums, 1), maxPullMessages)), MatchTags: match.tags, MatchExt: match.ext, MatchRecord: match.record, NoWait: true,
 	})
+	mayPark := p.first && h.SysFlag&protocol.PullFlagSuspend != 0
 	if healing, ok := errors.AsType[*store.Healing](err); ok {
 		healing.Then(func() { c.Resume(func() (any, error) { return b.pullOnce(c, request, p) }) })
+		return nil, remoting.Parked
+	} else if mayPark && b.redirectsToMaster(err) && b.park(c, cfg, request, match, true) {
 		return nil, remoting.Parked
 	} else if err != nil {
 		return b.failPull(c, h, result, err)
@@ -172,13 +175,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	b.recordPull(c, h, batch, match, p.first, client.ClientID != "")
 	b.commitWithPull(h, p)
 	status := pullStatus(batch.Status)
-	code := pullCode(status, h.QueueOffset)
-	if batch.Status == store.OffsetTooSmall && b.expiryMs(h.Topic) > 0 {
-		code = protocol.PullRetryImmediately // PULL_OFFSET_MOVED stops a consumer for 10 s or more, in which the next messages expire
-	}
-	if code == protocol.PullOffsetMoved && !cfg.OffsetCheckInSlave {
-		code = b.replication.OffsetMovedCode()
-	}
+	code := b.pullResponseCode(cfg, h, status)
 	if code == protocol.PullOffsetMoved && h.QueueOffset > batch.MaxOffset {
 		if err := b.replication.CheckStillMaster(); err != nil { // the consumer would drop what it has received from a successor
 			batch.Release()
@@ -196,7 +193,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	} else {
 		batch.Release()
 		b.stats.Miss()
-		if code == protocol.PullNotFound && p.first && h.SysFlag&protocol.PullFlagSuspend != 0 && b.park(c, cfg, request, match, batch.held) {
+		if code == protocol.PullNotFound && mayPark && b.park(c, cfg, request, match, batch.held) {
 			return nil, remoting.Parked
 		}
 	}
@@ -204,10 +201,28 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	return result, nil
 }
 
-// failPull responds to a pull whose read has failed. A slave sends the consumer to its master, which may have the archived
-// messages. That needs a pull result, because a client stays with its Broker after an error.
+// pullResponseCode is pullCode, with the exceptions for topics that expire and for slaves.
+func (b *Broker) pullResponseCode(cfg *Config, h *protocol.PullHeader, status store.GetStatus) int32 {
+	if status == store.OffsetTooSmall && b.expiryMs(h.Topic) > 0 {
+		return protocol.PullRetryImmediately // PULL_OFFSET_MOVED stops a consumer for 10 s or more, in which the next messages expire
+	}
+	code := pullCode(status, h.QueueOffset)
+	if code == protocol.PullOffsetMoved && !cfg.OffsetCheckInSlave {
+		return b.replication.OffsetMovedCode()
+	}
+	return code
+}
+
+// redirectsToMaster reports whether this slave has failed to read archived messages that its master may have. Such a pull is parked
+// briefly first, because a client whose route lacks the master repeats it without a delay.
+func (b *Broker) redirectsToMaster(err error) bool {
+	return errors.Is(err, archive.ErrUnavailable) && b.replication.ConnectedMaster() != ""
+}
+
+// failPull responds to a pull whose read has failed. Sending the consumer to the master needs a pull result, because a client
+// stays with its Broker after an error.
 func (b *Broker) failPull(c *remoting.Call, h *protocol.PullHeader, result *protocol.PullResult, err error) (*protocol.PullResult, error) {
-	if !errors.Is(err, archive.ErrUnavailable) || b.replication.ConnectedMaster() == "" {
+	if !b.redirectsToMaster(err) {
 		return nil, b.readError(err)
 	}
 	result.NextBeginOffset = h.QueueOffset

@@ -273,6 +273,10 @@ func TestASlaveThatCannotReadAnArchivedMessageSendsTheConsumerToItsMaster(t *tes
 			value, _ := resp.Field(field)
 			require.Equal(t, "0", value, field)
 		}
+		began := time.Now()
+		longPoll := strings.NewReplacer("sysFlag=4", "sysFlag=6", "suspendTimeoutMillis=0", "suspendTimeoutMillis=15000").Replace(firstPullFields("T"))
+		require.Equal(t, protocol.PullRetryImmediately, p.callSlave(protocol.PullMessage, longPoll).Code)
+		require.InDelta(t, 1, time.Since(began).Seconds(), 0.5, "a client that stays with the slave must not repeat its pull without a delay")
 
 		require.NoError(t, p.master.stop())
 		time.Sleep(time.Second)
