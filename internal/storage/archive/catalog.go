@@ -180,6 +180,17 @@ func (c *catalog) has(q Queue) (spans, complete, trusted bool) {
 	return c.queues[queueKey{q.Topic, q.ID}] != nil, c.listed && c.unknownFrom >= q.LogStart, c.loaded && (c.listed || (c.intact && len(c.objects) > 0))
 }
 
+// markUnknown makes the catalog incomplete for those of names that are expected, without waiting for the next listing.
+func (c *catalog) markUnknown(names nameSet) {
+	c.update(func() {
+		for _, name := range names {
+			if c.expected[name] {
+				c.unknownFrom = min(c.unknownFrom, name.lastPhy)
+			}
+		}
+	})
+}
+
 // view calls read with the spans of a queue that lie before the commit log. read must not retain them.
 func (c *catalog) view(q Queue, deletedAt int64, read func(spans spanList)) {
 	c.mu.RLock()

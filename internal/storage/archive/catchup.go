@@ -70,31 +70,20 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		return a.adoptCommonObject(ctx, theirs)
 	}
 	lacking := slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
-	// A promotion skips no message of an expected object. A complete slave usually has those messages in objects of its own, so
-	// it expects the master's only after it has found one that it needs.
-	expected := !a.hasCopiedAll(master)
-	if expected {
-		a.expect(lacking)
+	needed, err := a.expectNeeded(ctx, master, lacking, sizes, bounds.FileBytes)
+	if err != nil {
+		return a.interruptCopy(ctx, err)
 	}
 	allCopied := true
-	for i, name := range lacking {
-		size := sizes[name.String()]
-		needed, err := a.needsCopy(ctx, master, name, size, bounds.FileBytes)
-		if needed {
-			if !expected {
-				a.expect(lacking[i:])
-				expected = true
-			}
-			err = a.copyObject(ctx, master, name, size)
-		}
+	for _, name := range needed {
+		err := a.copyObject(ctx, master, name, sizes[name.String()], bounds.FileBytes)
 		switch {
-		case errors.Is(err, errMasterAway) || ctx.Err() != nil:
-			return nil //nolint:nilerr // the next round continues
+		case ctx.Err() != nil:
+			return nil //nolint:nilerr // the Broker is stopping
 		case isObjectFault(err): // the master lacks it too
 			allCopied = false
 		case err != nil:
-			a.replica.copying.Store(true)
-			return fmt.Errorf("failed to copy %s from the master: %w", name, err)
+			return a.interruptCopy(ctx, fmt.Errorf("failed to copy %s from the master: %w", name, err))
 		case a.deps.Clock.Since(began) > maxCopyTime && a.catalog.isHealthy(name):
 			a.replica.copying.Store(true)
 			a.wake.Notify()
@@ -111,6 +100,41 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	}
 	a.listing.fullAt = time.Time{}
 	return errors.Join(a.setComplete(true), a.list(ctx))
+}
+
+// expectNeeded returns the objects that this slave may have to copy, and records them so that a promotion skips none of their
+// messages. A complete slave usually has those messages in objects of its own, so it reads the indexes first.
+func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSet, sizes map[string]int64, fileBytes int64) (nameSet, error) {
+	if !a.identity.get().Complete {
+		a.expect(lacking)
+		return lacking, nil
+	}
+	var needed nameSet
+	defer func() {
+		a.expect(needed)
+		a.catalog.markUnknown(needed)
+	}()
+	for _, name := range lacking {
+		if !a.catalog.expected[name] {
+			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
+			if err != nil && !isObjectFault(err) {
+				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
+			} else if err == nil && !isNeeded {
+				continue
+			}
+		}
+		needed = append(needed, name)
+	}
+	return needed, nil
+}
+
+// interruptCopy returns the error of a round, and makes this slave out of sync, unless the master does not respond.
+func (a *Archive) interruptCopy(ctx context.Context, err error) error {
+	if errors.Is(err, errMasterAway) || ctx.Err() != nil {
+		return nil //nolint:nilerr // the next round continues
+	}
+	a.replica.copying.Store(true)
+	return err
 }
 
 // adoptCommonObject proves that an archive without a manifest is this store's, by an object that the master has too.
@@ -163,8 +187,11 @@ func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, 
 	return true, nil
 }
 
-// copyObject downloads and verifies one of the master's objects, and adds it to the catalog.
-func (a *Archive) copyObject(ctx context.Context, master *peer, name objectName, size int64) error {
+// copyObject adds one of the master's objects to the catalog, unless other objects have its messages.
+func (a *Archive) copyObject(ctx context.Context, master *peer, name objectName, size, fileBytes int64) error {
+	if needed, err := a.needsCopy(ctx, master, name, size, fileBytes); !needed {
+		return err
+	}
 	if err := vfs.MkdirAllSync(a.fs, path.Dir(a.spool)); err != nil {
 		return err
 	}

@@ -142,31 +142,66 @@ func TestSlaveThatFailsToReplaceAnObjectIsOutOfSyncButWritesAsMaster(t *testing.
 }
 
 func TestCompleteSlaveRecordsAnUnknownObjectThatItFailsToCopy(t *testing.T) {
-	_, catalog := golden(t, catalogFile)
-	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
-	require.NoError(t, disk.MkdirAll("/store"))
-	slave := startReplica(t, disk, "slave", nil, master)
-	require.NoError(t, slave.setComplete(true))
-	slave.objects = readOnlyBucket{slave.objects}
-	require.Error(t, slave.catchUp(t.Context()))
-	require.Equal(t, master.catalog.names(0, maxOffset), slave.catalog.faulty(), "a promotion must not skip its messages")
+	for name, fail := range map[string]func(t *testing.T, master, slave *Archive){
+		"its directory is read-only": func(_ *testing.T, _, slave *Archive) { slave.objects = readOnlyBucket{slave.objects} },
+		"the master lacks the object": func(t *testing.T, master, _ *Archive) {
+			require.NoError(t, master.objects.Remove(t.Context(), master.catalog.all(0)[0].name.String()))
+		},
+		"the master fails during the download": func(t *testing.T, master, slave *Archive) {
+			require.NoError(t, slave.Follow(t.Context(), func(ctx context.Context, request string) ([]byte, error) {
+				if _, err := slave.fs.Stat(slave.spool); err == nil {
+					return nil, net.ErrClosed
+				}
+				return master.Serve(ctx, request)
+			}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, catalog := golden(t, catalogFile)
+			master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
+			require.NoError(t, disk.MkdirAll("/store"))
+			slave := startReplica(t, disk, "slave", nil, master)
+			require.NoError(t, slave.setComplete(true))
+			fail(t, master, slave)
+			require.NoError(t, slave.list(t.Context()))
+			require.True(t, slave.Known())
+			_ = slave.catchUp(t.Context()) // which fails only for a fault of the slave
+
+			requireWaits := func(a *Archive) {
+				a.deps.Policy = func(string) Policy { return Policy{ReserveHours: 8760} }
+				_, err := a.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
+				require.ErrorIs(t, err, ErrUnavailable)
+			}
+			requireWaits(slave)
+			requireWaits(startReplica(t, disk, "slave", nil, nil))
+		})
+	}
 }
 
-func TestCompleteSlaveRecordsAnUnknownObjectBeforeItsMasterFailsDuringTheCopy(t *testing.T) {
-	_, catalog := golden(t, catalogFile)
-	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
-	require.NoError(t, disk.MkdirAll("/store"))
-	slave := startReplica(t, disk, "slave", nil, master)
-	require.NoError(t, slave.setComplete(true))
-	require.NoError(t, slave.Follow(t.Context(), func(ctx context.Context, request string) ([]byte, error) {
-		if _, err := disk.Stat(slave.spool); err == nil { // the download has begun
-			return nil, net.ErrClosed
-		}
-		return master.Serve(ctx, request)
-	}))
-	require.NoError(t, slave.catchUp(t.Context()))
+// addVariant adds the golden object under a name with a longer retention.
+func addVariant(t *testing.T, a *Archive, moreHours int64) {
+	_, data := golden(t, "*"+objectSuffix)
+	o := a.catalog.all(0)[0]
+	x, err := readIndex(t.Context(), a.objects, o.name, o.size)
+	require.NoError(t, err)
+	name := o.name
+	name.hours += moreHours
+	require.NoError(t, vfs.WriteFile(a.fs, "/bucket/"+name.String(), data))
+	a.save(a.accept(name, o.size, x.summary(), true)...)
+}
 
-	promoted := startReplica(t, disk, "slave", nil, nil)
-	require.Equal(t, master.catalog.names(0, maxOffset), promoted.catalog.faulty())
-	require.False(t, promoted.Known())
+func TestAFailedCopyDoesNotMakeASlaveExpectObjectsWhoseMessagesItHas(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), goldenDisk(t, catalog)
+	slave, damaged := startReplica(t, disk, "slave", nil, master), master.catalog.all(0)[0].name
+	addVariant(t, master, 1)
+	addVariant(t, slave, 2)
+	require.NoError(t, slave.catchUp(t.Context()))
+	require.NoError(t, slave.objects.Remove(t.Context(), damaged.String()))
+	slave = startReplica(t, disk, "slave", nil, master)
+	slave.objects = readOnlyBucket{slave.objects}
+	for range 2 {
+		require.Error(t, slave.catchUp(t.Context()))
+	}
+	require.Equal(t, nameSet{damaged}, slave.catalog.faulty())
 }
