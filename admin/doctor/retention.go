@@ -106,12 +106,12 @@ func (b *Broker) keepsShorter(topic string, other *Broker) bool {
 
 // slaveRetentionDiffers compares only the configuration, because topic attributes are replicated.
 func slaveRetentionDiffers(slave, master *Broker) *Finding {
-	if master == nil || !master.canArchive || !slave.keepsShorter("", master) {
+	if master == nil || !master.canArchive || (!slave.keepsShorter("", master) && !master.keepsShorter("", slave)) {
 		return nil
 	}
 	return &Finding{
-		detail: slave.Addr, Level: Watch, What: say.T("a slave keeps messages for a shorter time than its master"),
-		Evidence: say.T("{1} has {2}, but its master has {3}. After a promotion, consumers can skip archived messages.",
+		detail: slave.Addr, Level: Watch, What: say.T("a slave has other retention times than its master"),
+		Evidence: say.T("{1} has {2}, but its master has {3}. The shorter times delete messages while their Broker is master.",
 			slave.Addr, slave.describeRetention(""), master.describeRetention("")),
 		WayOut: say.T("Give all replicas the same archiveReservedTime and archiveUnconsumedTime."),
 	}

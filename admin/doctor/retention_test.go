@@ -29,10 +29,10 @@ func TestTheMasterWithTheShorterRetentionIsReported(t *testing.T) {
 	}
 }
 
-func TestASlaveWithAShorterRetentionThanItsMasterIsReported(t *testing.T) {
+func TestASlaveWithAnotherRetentionThanItsMasterIsReported(t *testing.T) {
 	const config = "archiveUrl=\nfileReservedTime=72\n"
 	for slave, want := range map[string]string{
-		"archiveReservedTime=720": "", "archiveReservedTime=720\nfileReservedTime=24": "", "archiveReservedTime=800": "",
+		"archiveReservedTime=720": "", "archiveReservedTime=720\nfileReservedTime=24": "", "archiveReservedTime=800": "watch retention-differs",
 		"": "watch retention-differs", "archiveReservedTime=100": "watch retention-differs",
 	} {
 		p := newFixture()
