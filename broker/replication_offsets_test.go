@@ -78,10 +78,14 @@ func (p *virtualPair) expire() {
 	testkit.Eventually(p.t, func() bool { first, end, _ := p.master.store.QueueRange("T", 0); return first == end }, "T is empty")
 }
 
-func (p *virtualPair) requestExpiry() {
+func (p *virtualPair) fillCommitLogFile() {
 	for range 3 {
 		p.mustCall(protocol.SendMessage, sendFields("Filler", ""), strings.Repeat("x", 3000))
 	}
+}
+
+func (p *virtualPair) requestExpiry() {
+	p.fillCommitLogFile()
 	time.Sleep(time.Minute) // retention starts after a delay
 	p.mustCall(protocol.DeleteExpiredCommitLog, "", "")
 }

@@ -123,7 +123,8 @@ func (c *Config) ArchivePlace() (dir string, bucket archive.Bucket) {
 func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	dir, bucket := cfg.ArchivePlace()
 	settings := archive.Config{
-		Root: cfg.StorePathRootDir, Dir: dir, Location: dir, Explicit: cfg.ArchiveURL != "", Unconsumed: cfg.ArchiveUnconsumedTime > 0,
+		Root: cfg.StorePathRootDir, Dir: dir, Location: dir, Explicit: cfg.ArchiveURL != "",
+		Times:      archive.Times{ReservedHours: cfg.ArchiveReservedTime, UnconsumedHours: cfg.ArchiveUnconsumedTime},
 		CacheBytes: cmp.Or(cfg.ArchiveCacheBytes, defaultArchiveSettings().ArchiveCacheBytes),
 		Addr:       cfg.ToldAddr(), Endpoint: bucket.Endpoint, UploadInterval: time.Duration(cfg.ArchiveUploadIntervalSeconds) * time.Second,
 	}
@@ -140,11 +141,13 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	}
 	return archive.New(settings, archive.Deps{
 		Clock: b.clock, Log: b.deps.Log.With().Str("part", "archive").Logger(), Policy: b.archivePolicy, Consumed: b.consumedOffsets,
-		PolicyVersion: func() string { return fmt.Sprint(b.topics.Records.Mark(), " ", b.cfg.Load().FileReservedTime) },
-		LocalHours:    func() int64 { return max(int64(b.cfg.Load().FileReservedTime), 0) },
-		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
-		Tombstones:    b.topics.Removed,
-		Random:        func() int64 { return b.rand.Int64N(math.MaxInt64) },
+		PolicyVersion: func() string {
+			return fmt.Sprint(b.topics.Records.Mark(), " ", b.cfg.Load().FileReservedTime, b.archive.Times())
+		},
+		LocalHours: func() int64 { return max(int64(b.cfg.Load().FileReservedTime), 0) },
+		IsMaster:   func() bool { return b.replication.AcceptsWrites() },
+		Tombstones: b.topics.Removed,
+		Random:     func() int64 { return b.rand.Int64N(math.MaxInt64) },
 		Metadata: func(ctx context.Context) (map[string][]byte, error) {
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
@@ -227,10 +230,10 @@ func (b *Broker) archivePolicy(name string) archive.Policy {
 	if b.keptWithoutTopic(name) {
 		return archive.Policy{Excluded: true}
 	}
-	cfg := b.cfg.Load()
-	p := archive.Policy{UnconsumedHours: cfg.ArchiveUnconsumedTime}
+	times := b.archive.Times()
+	p := archive.Policy{UnconsumedHours: times.UnconsumedHours}
 	if !message.IsRetryTopic(name) {
-		p.ReserveHours = cfg.ArchiveReservedTime
+		p.ReserveHours = times.ReservedHours
 	}
 	if topic, ok := b.topics.Get(name); ok {
 		p.ReserveHours = min(cmp.Or(numberAttribute(topic, attribute.ReserveTime), p.ReserveHours), maxArchiveHours)

@@ -30,7 +30,7 @@ type State struct {
 	// Follow runs after each sync of the tables, and before a new slave's first record if that is not the master's first.
 	// It may keep master, which is nil if the master does not use the feature.
 	Follow func(ctx context.Context, master func(ctx context.Context, request string) ([]byte, error)) error
-	// LacksData reports whether the slave may lack data that it would need as master.
+	// LacksData reports whether the slave may lack data that it would need as master, or relies on the master's state to keep it.
 	LacksData func() bool
 	// CheckInSync fails while the slave lacks such data, unless the master cannot serve it. It must not block.
 	CheckInSync func() error

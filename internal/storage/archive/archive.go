@@ -117,7 +117,7 @@ type Config struct {
 	Addr       string // the Broker's advertised address
 	Location   string // for logs and reports
 	Explicit   bool   // archiveUrl is set
-	Unconsumed bool   // archiveUnconsumedTime is set
+	Times      Times
 	CacheBytes int64
 	ReplicaTag string // distinguishes the temporary files of replicas that use one directory
 
@@ -260,7 +260,7 @@ func (a *Archive) Run(ctx context.Context) error {
 			return nil
 		case <-a.wake:
 		}
-		if a.cfg.Unconsumed {
+		if a.Times().UnconsumedHours > 0 {
 			a.progress.sample(a.deps.Clock.Now(), a.log, a.deps.Consumed)
 		}
 		if a.health.mayRetry(a.deps.Clock.Now()) {

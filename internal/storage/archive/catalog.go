@@ -326,10 +326,10 @@ func (c *catalog) faulty() nameSet {
 	return newNameSet(names)
 }
 
-// sizes returns the objects before a commit log offset, with 0 for an unknown size.
-func (c *catalog) sizes(before int64) map[string]int64 {
+// sizes returns the objects between two commit log offsets, with 0 for an unknown size.
+func (c *catalog) sizes(from, to int64) map[string]int64 {
 	sizes := map[string]int64{}
-	for _, name := range c.names(0, max(before, 0)) {
+	for _, name := range c.names(from, max(from, to)) {
 		var size int64
 		if o, _ := c.get(name); o != nil {
 			size = o.size

@@ -24,8 +24,8 @@ const maxCopyTime = 30 * time.Second
 // servesObjects reports whether a slave can copy objects from p, which may be nil.
 func (p *peer) servesObjects() bool { return p != nil && !p.Shared && p.Owner }
 
-func (p *peer) objectsBefore(ctx context.Context, phyOffset int64) (names nameSet, sizes map[string]int64, err error) {
-	if err := p.fetch(ctx, peerRequest{Kind: requestObjects, Offset: phyOffset}, &sizes); err != nil {
+func (p *peer) objectsBetween(ctx context.Context, from, to int64) (names nameSet, sizes map[string]int64, err error) {
+	if err := p.fetch(ctx, peerRequest{Kind: requestObjects, From: from, Offset: to}, &sizes); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", errMasterAway, err)
 	}
 	names, ok := parseNames(slices.Collect(maps.Keys(sizes)))
@@ -42,17 +42,17 @@ func (a *Archive) hasCopiedAll(master *peer) bool {
 }
 
 func (a *Archive) catchUpIsDue(master *peer) bool {
-	if !master.servesObjects() || a.log.Bounds().End == 0 {
-		return false
-	}
 	elapsed := a.deps.Clock.Since(a.replica.comparedAt)
 	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && len(a.catalog.faulty()) > 0)
 }
 
 func (a *Archive) catchUp(ctx context.Context) error {
 	master, bounds, began := a.replica.master.Load(), a.log.Bounds(), a.deps.Clock.Now()
-	if !a.catchUpIsDue(master) {
+	if !master.servesObjects() || bounds.End == 0 {
 		return nil
+	}
+	if !a.catchUpIsDue(master) {
+		return a.compareNewObjects(ctx, master, bounds)
 	}
 	if head := a.owner.head.Load(); head != nil && !a.owner.owns.Load() {
 		if head.Store != master.Store {
@@ -60,7 +60,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		}
 		return nil
 	}
-	theirs, sizes, err := master.objectsBefore(ctx, bounds.Start)
+	theirs, sizes, err := master.objectsBetween(ctx, 0, bounds.Start)
 	if errors.Is(err, errMasterAway) {
 		return nil
 	} else if err != nil {
@@ -69,7 +69,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	if !a.owner.owns.Load() {
 		return a.adoptCommonObject(ctx, theirs)
 	}
-	lacking := slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
+	lacking := a.lacking(theirs)
 	needed, err := a.expectNeeded(ctx, master, lacking, sizes, bounds.FileBytes)
 	if err != nil {
 		return a.interruptCopy(ctx, err)
@@ -94,12 +94,44 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		a.giveUp(a.catalog.faulty().before(min(bounds.Start, master.LogStart)).without(theirs))
 	}
 	a.replica.comparedAt = began
+	a.replica.noteCompared(theirs, min(bounds.Start, master.LogStart))
 	a.replica.copying.Store(false)
 	if len(lacking) == 0 && a.identity.get().Complete {
 		return nil
 	}
 	a.listing.fullAt = time.Time{}
 	return errors.Join(a.setComplete(true), a.list(ctx))
+}
+
+// compareNewObjects starts a catch-up if the master has archived more of a commit log file than this slave did before it deleted
+// the file. That happens if a setting or a consumer offset has changed in between.
+func (a *Archive) compareNewObjects(ctx context.Context, master *peer, bounds Bounds) error {
+	r := &a.replica
+	if r.comparedTo >= bounds.Start || !a.owner.owns.Load() {
+		return nil
+	}
+	theirs, sizes, err := master.objectsBetween(ctx, r.comparedTo, bounds.Start)
+	if err != nil {
+		return a.interruptCopy(ctx, err)
+	}
+	needed, err := a.expectNeeded(ctx, master, a.lacking(theirs.without(r.compared)), sizes, bounds.FileBytes)
+	if err != nil {
+		return a.interruptCopy(ctx, err)
+	}
+	r.noteCompared(theirs, min(bounds.Start, master.LogStart))
+	if len(needed) > 0 {
+		r.comparedAt = time.Time{}
+		a.wake.Notify()
+	}
+	return nil
+}
+
+func (r *replicaState) noteCompared(theirs nameSet, to int64) {
+	r.comparedTo, r.compared = to, slices.Clone(theirs[len(theirs.before(to)):])
+}
+
+func (a *Archive) lacking(theirs nameSet) nameSet {
+	return slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
 }
 
 // expectNeeded returns the objects that this slave may have to copy, and records them so that a promotion skips none of their

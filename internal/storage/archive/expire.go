@@ -45,7 +45,7 @@ func (a *Archive) markNeeded(objects []*object, nowMs int64) {
 		p := a.deps.Policy(topic)
 		consumed := a.deps.Consumed(topic)
 		lowest := func(id int32) int64 { return consumed[id] }
-		if a.cfg.Unconsumed {
+		if a.Times().UnconsumedHours > 0 {
 			lowest = a.progress.lowest(topic, consumed)
 		}
 		for _, id := range ids {

@@ -47,6 +47,10 @@ type identity struct {
 	MasterArchives bool `json:"masterArchives,omitempty"`
 	// LacksBefore is where the commit log began when this replica became master without its master's objects.
 	LacksBefore int64 `json:"lacksBefore,omitempty"`
+	// MasterTimes are those of this slave's last master (times.go).
+	MasterTimes Times `json:"masterTimes"`
+	// AllTopics says that this replica or a master has had Times, so an unknown object can have messages of any topic.
+	AllTopics bool `json:"allTopics,omitempty"`
 
 	Complete bool             `json:"complete,omitempty"`      // this replica has its master's objects
 	Deleted  map[string]int64 `json:"deletedTopics,omitempty"` // tombstones.go
@@ -178,6 +182,7 @@ func (a *Archive) openIdentity() {
 			id.join("")
 		}
 		id.Home, id.Inode = home, inode
+		id.AllTopics = id.AllTopics || a.cfg.Times.isSet()
 		upgraded := hasCatalog && !exists
 		id.Complete = hasLog && (id.Complete || upgraded)
 	})

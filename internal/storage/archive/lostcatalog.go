@@ -157,7 +157,7 @@ func (a *Archive) rebuildFromMaster(ctx context.Context, cause error) error {
 	if saveErr := a.setComplete(false); saveErr != nil || !master.servesObjects() {
 		return errors.Join(err, saveErr)
 	}
-	theirs, _, fetchErr := master.objectsBefore(ctx, a.log.Bounds().Start)
+	theirs, _, fetchErr := master.objectsBetween(ctx, 0, a.log.Bounds().Start)
 	if fetchErr != nil {
 		return errors.Join(err, fetchErr)
 	}

@@ -17,6 +17,7 @@ var errLacksObjects = errors.New("this Broker was promoted before it had its mas
 func (a *Archive) Lead() {
 	bounds := a.log.Bounds()
 	a.owner.masterFrom = bounds.End
+	a.dropMasterTimes()
 	a.identity.set(func(id *identity) {
 		if id.awaitsObjects() && bounds.Start > 0 {
 			id.LacksBefore = cmp.Or(id.LacksBefore, bounds.Start)

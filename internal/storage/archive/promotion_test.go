@@ -159,6 +159,8 @@ func TestCompleteSlaveRecordsAnUnknownObjectThatItFailsToCopy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, catalog := golden(t, catalogFile)
 			master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
+			master.cfg.Times = Times{ReservedHours: 8760} // no setting of the slave archives the topic
+			master.openIdentity()
 			require.NoError(t, disk.MkdirAll("/store"))
 			slave := startReplica(t, disk, "slave", nil, master)
 			require.NoError(t, slave.setComplete(true))
@@ -168,7 +170,6 @@ func TestCompleteSlaveRecordsAnUnknownObjectThatItFailsToCopy(t *testing.T) {
 			_ = slave.catchUp(t.Context()) // which fails only for a fault of the slave
 
 			requireWaits := func(a *Archive) {
-				a.deps.Policy = func(string) Policy { return Policy{ReserveHours: 8760} }
 				_, err := a.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
 				require.ErrorIs(t, err, ErrUnavailable)
 			}

@@ -28,12 +28,13 @@ type Chunk struct {
 	ends  *partKey // the block whose end the chunk reaches, if any
 }
 
-// has is catalog.has, except that a replica without its master's objects knows neither them nor their topics: its own
-// configuration may lack the master's archive keys.
+// has is catalog.has, except that a replica without its master's objects knows neither them nor their topics. Nor do the current
+// settings show the topics of objects that were written under other Times.
 func (a *Archive) has(q Queue) (spans, complete, trusted bool) {
 	spans, complete, trusted = a.catalog.has(q)
-	hasObjects := !a.AwaitsObjects()
-	return spans, complete && hasObjects, trusted && hasObjects
+	id := a.identity.get()
+	hasObjects := !id.awaitsObjects()
+	return spans, complete && hasObjects, trusted && hasObjects && !id.AllTopics
 }
 
 // inspect calls read with a queue's spans, and returns an error if the queue may have others.

@@ -28,7 +28,7 @@ const (
 // The kinds of a slave's requests.
 const (
 	requestState   = "state"
-	requestObjects = "objects" // those before the commit log offset Offset, as sizes by name. 0 is the size of a missing one
+	requestObjects = "objects" // those between the commit log offsets From and Offset, as sizes by name. 0 is the size of a missing one
 	requestRead    = "read"    // an empty response means that the object is missing or damaged
 	requestOffer   = "offer"   // the slave has uploaded an object from a file that the master no longer has
 )
@@ -36,6 +36,7 @@ const (
 type peerRequest struct {
 	Kind   string `json:"kind"`
 	Object string `json:"object,omitempty"`
+	From   int64  `json:"from,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
 	Bytes  int    `json:"bytes,omitempty"`
 }
@@ -54,7 +55,9 @@ type masterState struct {
 	ReadOnly bool             `json:"readOnly"` // neither is set before the first listing
 	Oldest   int64            `json:"oldest"`   // no object ends before this commit log offset
 	LogStart int64            `json:"commitLogStart"`
+	Times    Times            `json:"times"`
 
+	AllTopics    bool `json:"allTopics"`
 	ProbePassed  bool `json:"probePassed"`
 	LacksObjects bool `json:"lacksObjects"` // it was promoted without its master's objects
 }
@@ -76,8 +79,17 @@ type replicaState struct {
 	offers       chan objectName
 	copying      atomic.Bool // the last round has left objects to copy
 
-	comparedAt time.Time // only Run uses it
+	// Only Run uses these.
+	comparedAt time.Time // when all objects were last compared with the master's
+	comparedTo int64     // the master's objects before this commit log offset have been compared, and it can write no more
+	compared   nameSet   // the later ones that have been compared
 }
+
+// HasState reports whether slaves must call Follow. They need the Times before the first object is due.
+func (a *Archive) HasState() bool { return a.InUse() || a.cfg.Times.isSet() }
+
+// NeedsMaster reports whether this slave would lose messages if it mistook its master for one without an archive.
+func (a *Archive) NeedsMaster() bool { return a.AwaitsObjects() || a.usesMasterTimes() }
 
 // Serve responds to a slave's request.
 func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
@@ -93,11 +105,12 @@ func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
 			Store: id.Store, Epochs: id.Epochs, Owned: id.Owned[a.ownedKey()], Copy: id.Copy, Moved: id.MovedFrom, Pruned: a.prunedTombstones(),
 			Location: a.newestLocation(), Shared: a.shared(), Owner: a.owner.owns.Load(), ReadOnly: a.checkOwner() != nil,
 			Oldest: a.oldestObject(), LogStart: a.log.Bounds().Start, ProbePassed: a.probePasses(), LacksObjects: id.awaitsObjects(),
+			Times: a.cfg.Times, AllTopics: id.AllTopics,
 		})
 	case !a.catalog.isListed() || a.AwaitsObjects():
 		return nil, a.whyIncomplete()
 	case r.Kind == requestObjects:
-		return fastjson.Marshal(a.catalog.sizes(r.Offset))
+		return fastjson.Marshal(a.catalog.sizes(r.From, r.Offset))
 	case r.Kind == requestRead && isObject && !a.shared():
 		return a.serveRead(ctx, name, r.Offset, r.Bytes)
 	case r.Kind == requestOffer && isObject:
@@ -185,6 +198,7 @@ func (p *peer) ReadAt(ctx context.Context, name string, into []byte, offset int6
 func (a *Archive) Follow(ctx context.Context, call Call) error {
 	if call == nil {
 		a.replica.master.Store(nil)
+		a.followTimes(Times{})
 		a.identity.set(func(id *identity) { id.Complete, id.MovedFrom = true, "" })
 		if !a.replica.legacyMaster.Swap(true) && a.InUse() {
 			a.requestListing()
@@ -207,7 +221,9 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		}
 		id.Copy, id.MovedFrom, id.Slave = master.Copy, master.Moved, true
 		id.Complete = id.Complete || (sameBucket && !master.LacksObjects)
+		id.AllTopics = id.AllTopics || master.AllTopics
 	})
+	a.followTimes(master.Times)
 	a.replaceTombstones(master.Pruned)
 	if err := a.identity.save(); err != nil {
 		return err

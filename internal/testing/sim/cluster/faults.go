@@ -30,7 +30,7 @@ var injectors = map[plan.Kind]func(*fault){
 	plan.Reset: (*fault).reset, plan.LagCrash: (*fault).lagCrash, plan.FailoverLoop: (*fault).failoverLoop, plan.RejoinCut: (*fault).rejoinCut,
 
 	plan.Elect: (*fault).elect, plan.ReplaceDisk: (*fault).replaceDisk, plan.RestoreDisk: (*fault).restoreDisk, plan.Promote: (*fault).promote,
-	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleDays, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,
+	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleCluster, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,
 	plan.MinorityDown: (*fault).minorityDown, plan.ReplaceVoter: (*fault).replaceVoter, plan.RestartAll: (*fault).restartAll, plan.Drain: (*fault).drain,
 	plan.SlowSlave: (*fault).slowSlave, plan.PausingSlave: (*fault).pausingSlave,
 

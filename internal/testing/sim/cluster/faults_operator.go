@@ -187,6 +187,30 @@ func (f *fault) idleDays() {
 	f.unlocked(resume)
 }
 
+func (f *fault) idleCluster() {
+	if !f.plan.SlaveLacksArchiveTimes || f.plan.Replicas == 1 {
+		f.idleDays()
+		return
+	}
+	h := f.anySlave()
+	f.restartWith(h, map[string]string{"archiveReservedTime": "0", "archiveUnconsumedTime": "0"})
+	if h == f.group.master { // its own keys would apply
+		f.restartWith(h, nil)
+	}
+	f.idleDays()
+	f.result.Paths["archive-slave-without-times"]++
+	f.makeMaster(h)
+	f.sleep(f.delay(15000, 60000))
+	f.restartWith(h, nil)
+}
+
+func (f *fault) restartWith(h *host, ownKeys map[string]string) {
+	h.stop()
+	h.ownKeys = ownKeys
+	h.downFor(f.delay(2000))
+	f.settle()
+}
+
 func (f *fault) idleRebuild() {
 	if f.idleDays(); !f.settle() {
 		return

@@ -46,6 +46,8 @@ type host struct {
 	holds      int      // the number of faults that keep the server down
 	lost       bool     // the host never returns
 	onStart    []func() // end the history's records of why the server is down
+
+	ownKeys map[string]string // replace the plan's configuration keys from the next start on
 }
 
 // process is one run of a server. Once it is no longer its host's process, nothing that it does has an effect.

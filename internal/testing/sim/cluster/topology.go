@@ -148,6 +148,7 @@ func (c *cluster) brokerConfig(h *host) (broker.Config, error) {
 		maps.Copy(keys, w.Keys)
 	}
 	maps.Copy(keys, c.plan.Keys)
+	maps.Copy(keys, h.ownKeys)
 	if c.credentials().AccessKey != "" {
 		keys["innerClientAuthenticationCredentials"] = workload.InnerCredentials
 	}

@@ -44,6 +44,7 @@ func (p *Plan) chooseArchive(r *rand.Rand, o Options) {
 	if _, set := p.Keys[uploadIntervalKey]; !set && r.IntN(3) == 0 {
 		p.Keys[uploadIntervalKey] = "20"
 	}
+	p.SlaveLacksArchiveTimes = p.Replicas > 1 && !p.HasBucket() && r.IntN(2) == 0
 }
 
 // placeIdle gives a plan with an archive its one period of idleness.

@@ -28,6 +28,8 @@ type Plan struct {
 
 	// Isolated says that each fault waits until the previous one has healed and all replicas are in sync, and then for AfterMs.
 	Isolated bool `json:"isolated,omitempty"`
+	// SlaveLacksArchiveTimes says that a slave runs without the archive's retention keys during an Idle fault, and is then promoted.
+	SlaveLacksArchiveTimes bool `json:"slaveLacksArchiveTimes,omitempty"`
 
 	Groups      int `json:"groups"`
 	Replicas    int `json:"replicas"` // per group. With two elected replicas, the first NameServer votes
