@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -229,6 +230,7 @@ func TestCSharpAndCPPPushConsumersRetryAScheduledMessage(t *testing.T) {
 		second := c.receive(req, v2.Code_OK)[0].SystemProperties
 		require.EqualValues(t, 2, second.GetDeliveryAttempt())
 		c.acknowledge(second)
+		synctest.Wait() // the first delivery counts until the revive service has finished its checkpoint
 		require.Zero(t, srv.InFlight("billing"))
 		c.requireOK(c.raw.NotifyClientTermination(c.ctx(), &v2.NotifyClientTerminationRequest{Group: req.Group}))
 	})

@@ -129,7 +129,8 @@ func (s *Server) Offsets(group string) []Offset {
 }
 
 // InFlight returns the number of messages delivered to a consumer group but not yet acknowledged. POP consumers
-// acknowledge each message; other consumers commit their offsets every few seconds.
+// acknowledge each message; other consumers commit their offsets every few seconds. A redelivered message can briefly
+// count twice, so use WaitFor after a redelivery.
 func (s *Server) InFlight(group string) int {
 	s.t.Helper()
 	if !s.enter() {
