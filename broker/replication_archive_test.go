@@ -284,3 +284,20 @@ func TestASlaveThatCannotReadAnArchivedMessageSendsTheConsumerToItsMaster(t *tes
 		p.slaveDisk.SetFault(nil)
 	})
 }
+
+func TestAMasterDoesNotSendAConsumerOfArchivedMessagesToItsSlave(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) {
+			shortRetention(c)
+			c.ArchiveReservedTime, c.SlaveReadEnable, c.AccessMessageInMemoryMaxRatio = 1000, true, 0
+		})
+		suggested := func() string {
+			id, _ := p.mustCall(protocol.PullMessage, firstPullFields("T"), "").Field("suggestWhichBrokerId")
+			return id
+		}
+		require.Equal(t, "1", suggested())
+		p.requestExpiry()
+		testkit.Eventually(t, func() bool { return p.master.store.Marks().Min > 0 }, "only the archive has the messages")
+		require.Equal(t, "0", suggested())
+	})
+}
