@@ -106,7 +106,10 @@ func (b *Broker) keepsShorter(topic string, other *Broker) bool {
 
 // slaveRetentionDiffers compares only the configuration, because topic attributes are replicated.
 func slaveRetentionDiffers(slave, master *Broker) *Finding {
-	if master == nil || !master.canArchive || (!slave.keepsShorter("", master) && !master.keepsShorter("", slave)) {
+	if master == nil || master.ID != ask.MasterID || !master.canArchive {
+		return nil
+	}
+	if !slave.keepsShorter("", master) && !master.keepsShorter("", slave) {
 		return nil
 	}
 	return &Finding{
