@@ -3,13 +3,21 @@
 package broker
 
 import (
+	"context"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/storage/archive"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/store"
+	"rocketd/vfs"
 )
 
 // newPairWithoutArchive returns Brokers without archive keys. The messages of T and Idle are in a full commit log file.
@@ -44,7 +52,7 @@ func TestASlaveArchivesByItsMastersTimes(t *testing.T) {
 	for key, times := range map[string]ArchiveSettings{"reserved": {ArchiveReservedTime: 1000}, "unconsumed": {ArchiveUnconsumedTime: 1000}} {
 		for name, cutOff := range map[string]func(*virtualPair){
 			"without a connection": func(p *virtualPair) { p.rejected.Store(protocol.GetAllTopicConfig) },
-			"without permission":   func(p *virtualPair) { p.denied.Store(protocol.ExchangeBrokerHAInfo) },
+			"without permission":   func(p *virtualPair) { p.denied.Store(protocol.GetBrokerConfig) },
 		} {
 			t.Run(key+" "+name, func(t *testing.T) {
 				withVirtualTime(t, func(t *testing.T) {
@@ -55,7 +63,7 @@ func TestASlaveArchivesByItsMastersTimes(t *testing.T) {
 					p.fillCommitLogFile()
 					time.Sleep(time.Second)
 					require.NoError(t, p.slave.stop())
-					cutOff(p) // so that the slave cannot copy the objects instead
+					cutOff(p)
 					p.runSlave()
 					p.deleteSlavesFirstFile()
 
@@ -86,6 +94,10 @@ func TestAPromotedSlaveArchivesByItsOwnTimes(t *testing.T) {
 		p.requestExpiry()
 		time.Sleep(time.Minute)
 		require.Equal(t, protocol.PullOffsetMoved, p.pullFirst("T").Code)
+
+		require.NoError(t, p.master.stop())
+		p.startStaticMaster()
+		require.Equal(t, 1, strings.Count(p.logs.String(), "shorter time than its former master"))
 	})
 }
 
@@ -98,7 +110,97 @@ func TestASlaveSoonCopiesWhatItsMasterArchivesOfAFileThatItHasDeleted(t *testing
 		p.requestExpiry()
 		testkit.EventuallyWithin(t, time.Minute, func() bool { return p.master.store.Marks().Min > 0 }, "the master deletes the file")
 		time.Sleep(15 * time.Second) // a round of the slave's archive
+		require.Equal(t, "0", p.slaveMinOffset())
+		time.Sleep(time.Minute)
 		p.promoteSlave()
 		p.awaitFirstMessages(protocol.Success)
+	})
+}
+
+func TestASlaveWithAReadOnlyAccountArchivesByItsMastersTimes(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutArchive(t)
+		p.denied.Store(protocol.ExchangeBrokerHAInfo)
+		p.restartMasterWith(ArchiveSettings{ArchiveReservedTime: 1000})
+		require.True(t, p.slave.archive.InUse(), "it archives a full file before retention needs that")
+		p.deleteSlavesFirstFile()
+		require.NoError(t, p.slave.CheckInSync(t.Context()))
+		p.promoteSlave()
+		p.awaitFirstMessages(protocol.Success)
+	})
+}
+
+func TestASlaveKeepsItsOwnTimesIfTheyAreLonger(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPairWithoutArchive(t)
+		p.restartMasterWith(ArchiveSettings{ArchiveReservedTime: 1, ArchiveUnconsumedTime: 1})
+		for _, times := range []ArchiveSettings{{ArchiveReservedTime: 1000}, {ArchiveUnconsumedTime: 1000}} {
+			require.NoError(t, p.slave.stop())
+			p.change = func(c *Config) {
+				shortRetention(c)
+				c.ArchiveSettings = times
+			}
+			p.runSlave()
+			time.Sleep(time.Minute)
+			want := archive.Times{ReservedHours: max(times.ArchiveReservedTime, 1), UnconsumedHours: max(times.ArchiveUnconsumedTime, 1)}
+			require.Equal(t, want, p.slave.archive.Times())
+		}
+	})
+}
+
+// memoryBucket hides an upload's file from the directory, which would rename it.
+type memoryBucket struct{ archive.Objects }
+
+func (b memoryBucket) Put(ctx context.Context, name string, from io.ReaderAt, size int64) error {
+	return b.Objects.Put(ctx, name, io.NewSectionReader(from, 0, size), size)
+}
+
+func (p *virtualPair) runWithBucket(disk *vfs.Mem, bucket memoryBucket, change func(*Config)) *liveBroker {
+	deps := Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial, Log: zerolog.New(&p.logs)}
+	deps.OpenBucket = func(archive.Bucket) (archive.Objects, error) { return bucket, nil }
+	return startBroker(p.t, &p.network, deps, func(c *Config) {
+		c.ArchiveURL, c.ArchiveReservedTime = "s3://bucket", 1000
+		shortRetention(c)
+		change(c)
+	})
+}
+
+// newPairWithBucketOnMaster returns a slave that has deleted a file before its master archived it.
+func newPairWithBucketOnMaster(t *testing.T) (*virtualPair, memoryBucket) {
+	p, bucket := newPairWithoutArchive(t), memoryBucket{archive.NewDirectory(vfs.NewMem(), "/bucket")}
+	p.deleteSlavesFirstFile()
+	require.NoError(t, p.master.stop())
+	p.master = p.runWithBucket(p.masterDisk, bucket, func(*Config) {})
+	p.requestExpiry()
+	time.Sleep(2 * time.Minute)
+	require.Contains(t, p.logs.String(), "this slave does not use its master's bucket")
+	require.EqualValues(t, 1, p.slave.archive.Report().Damaged)
+	return p, bucket
+}
+
+func TestASlaveWithoutItsMastersBucketSkipsNoMessagesWhenItIsPromoted(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, bucket := newPairWithBucketOnMaster(t)
+		p.promoteSlave()
+		require.Contains(t, p.pullFirst("T").Remark, "the archive is unavailable")
+
+		require.NoError(t, p.master.stop())
+		p.master = p.runWithBucket(p.masterDisk, bucket, func(*Config) {})
+		time.Sleep(5 * time.Minute)
+		p.awaitFirstMessages(protocol.Success)
+	})
+}
+
+func TestASlaveFindsItsMissingObjectsOnceItHasItsMastersBucket(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, bucket := newPairWithBucketOnMaster(t)
+		require.NoError(t, p.slave.stop())
+		p.slave = p.runWithBucket(p.slaveDisk, bucket, func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave" })
+		p.slave.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
+		time.Sleep(2 * time.Minute)
+		report := p.slave.archive.Report()
+		require.Empty(t, report.Error)
+		require.Zero(t, report.Damaged)
+		require.Equal(t, p.master.archive.Report().Objects, report.Objects)
 	})
 }

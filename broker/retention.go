@@ -163,6 +163,15 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 	}), nil
 }
 
+// followArchiveTimes gives the archive the retention times of the master's configuration.
+func (b *Broker) followArchiveTimes(master map[string]string) error {
+	hours := func(key string) int64 {
+		n, _ := strconv.ParseInt(master[key], 10, 64) // Apache RocketMQ lacks these keys, or has not validated them
+		return min(max(n, 0), maxArchiveHours)
+	}
+	return b.archive.FollowTimes(archive.Times{ReservedHours: hours("archiveReservedTime"), UnconsumedHours: hours("archiveUnconsumedTime")})
+}
+
 // restoreArchivedQueues restores lost consume queues, and records those that Java has deleted. It must precede the repair of consumer offsets.
 func (b *Broker) restoreArchivedQueues(ctx context.Context) error {
 	state := b.store.QueueState()

@@ -30,7 +30,9 @@ type State struct {
 	// Follow runs after each sync of the tables, and before a new slave's first record if that is not the master's first.
 	// It may keep master, which is nil if the master does not use the feature.
 	Follow func(ctx context.Context, master func(ctx context.Context, request string) ([]byte, error)) error
-	// LacksData reports whether the slave may lack data that it would need as master, or relies on the master's state to keep it.
+	// FollowConfig gets the master's configuration once for each HA connection, even if the feature is not in use yet.
+	FollowConfig func(master map[string]string) error
+	// LacksData reports whether the slave may lack data that it would need as master.
 	LacksData func() bool
 	// CheckInSync fails while the slave lacks such data, unless the master cannot serve it. It must not block.
 	CheckInSync func() error
@@ -151,6 +153,27 @@ func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings)
 		return err
 	}
 	return s.followStates(ctx, inUse)
+}
+
+// syncConfig needs only an account that may read, and works with earlier releases.
+func (s *slave) syncConfig(ctx context.Context, state *syncState) error {
+	if state.hasConfig {
+		return nil
+	}
+	config, err := s.fetchConfig(ctx, s.masterAddr())
+	if isUnsupported(err) { // the features keep what they have saved, and the next sync tries again
+		return nil
+	}
+	for _, f := range s.features {
+		if err == nil && f.State != nil {
+			err = f.State.FollowConfig(config)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("configuration: %w", err)
+	}
+	state.hasConfig = true
+	return nil
 }
 
 func (s *slave) followStates(ctx context.Context, inUse []string) (failed error) {

@@ -137,6 +137,7 @@ type syncState struct {
 	synced    map[int32]string // the master's and the slave's version of each table after its last sync
 	tablesDue time.Time
 	masterRun string // the prefix of the master's table versions, which changes when it restarts
+	hasConfig bool
 }
 
 // syncMetadata replicates the master's metadata until ctx ends.
@@ -254,6 +255,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 	}
 	steps = append(steps,
 		s.dropDeletedQueues, // messages of deleted topics may have been replicated since
+		func() error { return s.syncConfig(ctx, state) },
 		func() error { return s.syncStates(ctx, master) },
 		func() error { return s.syncOffsets(ctx, master.Tables[protocol.GetAllConsumerOffset], &state.next) },
 	)

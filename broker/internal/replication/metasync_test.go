@@ -57,7 +57,7 @@ func (m *restartingMaster) Call(_ context.Context, _ string, req *protocol.Comma
 }
 
 func TestASlaveFetchesNothingFromAMasterThatRestartsDuringASync(t *testing.T) {
-	for _, failing := range []int32{protocol.GetAllTopicConfig, protocol.GetAllConsumerOffset} {
+	for _, failing := range []int32{protocol.GetAllTopicConfig, protocol.GetBrokerConfig, protocol.GetAllConsumerOffset} {
 		m, err := openManager(t, vfs.NewMem(), Config{}, nil)
 		require.NoError(t, err)
 		master := new(restartingMaster)
@@ -65,10 +65,10 @@ func TestASlaveFetchesNothingFromAMasterThatRestartsDuringASync(t *testing.T) {
 		s := newSlave(m.node)
 		s.open()
 		s.strictMaster.Store(new(false))
-		if failing == protocol.GetAllConsumerOffset {
+		if failing != protocol.GetAllTopicConfig {
 			s.tables = nil
 		}
-		state := &syncState{synced: map[int32]string{}}
+		state := &syncState{synced: map[int32]string{}, hasConfig: failing == protocol.GetAllConsumerOffset}
 		for range 2 {
 			_, err = s.syncOnce(t.Context(), state, s.Clock.Now())
 			require.ErrorContains(t, err, "the master has restarted")

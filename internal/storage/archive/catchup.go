@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"time"
@@ -18,22 +17,11 @@ import (
 	"rocketd/vfs"
 )
 
-// maxCopyTime is how long a round copies objects before it goes on with its uploads.
+// maxCopyTime is how long a round compares or copies objects before it goes on with its uploads.
 const maxCopyTime = 30 * time.Second
 
 // servesObjects reports whether a slave can copy objects from p, which may be nil.
 func (p *peer) servesObjects() bool { return p != nil && !p.Shared && p.Owner }
-
-func (p *peer) objectsBetween(ctx context.Context, from, to int64) (names nameSet, sizes map[string]int64, err error) {
-	if err := p.fetch(ctx, peerRequest{Kind: requestObjects, From: from, Offset: to}, &sizes); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", errMasterAway, err)
-	}
-	names, ok := parseNames(slices.Collect(maps.Keys(sizes)))
-	if !ok {
-		return nil, nil, errors.New("the master's archive has the format of a later release")
-	}
-	return names, sizes, nil
-}
 
 // hasCopiedAll is false for a new slave, and for one that has failed to replace its damaged objects. The latter stays Complete,
 // because it knows what it lacks.
@@ -42,15 +30,16 @@ func (a *Archive) hasCopiedAll(master *peer) bool {
 }
 
 func (a *Archive) catchUpIsDue(master *peer) bool {
-	elapsed := a.deps.Clock.Since(a.replica.comparedAt)
+	elapsed := a.deps.Clock.Since(a.replica.compared.at)
 	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && len(a.catalog.faulty()) > 0)
 }
 
 func (a *Archive) catchUp(ctx context.Context) error {
 	master, bounds, began := a.replica.master.Load(), a.log.Bounds(), a.deps.Clock.Now()
-	if !master.servesObjects() || bounds.End == 0 {
+	if !a.comparesWith(master) || bounds.End == 0 {
 		return nil
 	}
+	a.updateComparison(master)
 	if !a.catchUpIsDue(master) {
 		return a.compareNewObjects(ctx, master, bounds)
 	}
@@ -69,10 +58,14 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	if !a.owner.owns.Load() {
 		return a.adoptCommonObject(ctx, theirs)
 	}
+	a.beginFullComparison(theirs)
 	lacking := a.lacking(theirs)
 	needed, err := a.expectNeeded(ctx, master, lacking, sizes, bounds.FileBytes)
 	if err != nil {
 		return a.interruptCopy(ctx, err)
+	}
+	if master.Shared { // a bucket may exceed this slave's disk, so the objects stay missing until archiveUrl is corrected
+		needed = nil
 	}
 	allCopied := true
 	for _, name := range needed {
@@ -93,8 +86,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	if allCopied { // the master's objects replace this slave's other ones
 		a.giveUp(a.catalog.faulty().before(min(bounds.Start, master.LogStart)).without(theirs))
 	}
-	a.replica.comparedAt = began
-	a.replica.noteCompared(theirs, min(bounds.Start, master.LogStart))
+	a.replica.compared.at, a.replica.compared.to = began, min(bounds.Start, master.LogStart)
 	a.replica.copying.Store(false)
 	if len(lacking) == 0 && a.identity.get().Complete {
 		return nil
@@ -103,66 +95,9 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	return errors.Join(a.setComplete(true), a.list(ctx))
 }
 
-// compareNewObjects starts a catch-up if the master has archived more of a commit log file than this slave did before it deleted
-// the file. That happens if a setting or a consumer offset has changed in between.
-func (a *Archive) compareNewObjects(ctx context.Context, master *peer, bounds Bounds) error {
-	r := &a.replica
-	if r.comparedTo >= bounds.Start || !a.owner.owns.Load() {
-		return nil
-	}
-	theirs, sizes, err := master.objectsBetween(ctx, r.comparedTo, bounds.Start)
-	if err != nil {
-		return a.interruptCopy(ctx, err)
-	}
-	needed, err := a.expectNeeded(ctx, master, a.lacking(theirs.without(r.compared)), sizes, bounds.FileBytes)
-	if err != nil {
-		return a.interruptCopy(ctx, err)
-	}
-	r.noteCompared(theirs, min(bounds.Start, master.LogStart))
-	if len(needed) > 0 {
-		r.comparedAt = time.Time{}
-		a.wake.Notify()
-	}
-	return nil
-}
-
-func (r *replicaState) noteCompared(theirs nameSet, to int64) {
-	r.comparedTo, r.compared = to, slices.Clone(theirs[len(theirs.before(to)):])
-}
-
-func (a *Archive) lacking(theirs nameSet) nameSet {
-	return slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool { return a.catalog.isHealthy(name) || a.listing.removed[name] })
-}
-
-// expectNeeded returns the objects that this slave may have to copy, and records them so that a promotion skips none of their
-// messages. A complete slave usually has those messages in objects of its own, so it reads the indexes first.
-func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSet, sizes map[string]int64, fileBytes int64) (nameSet, error) {
-	if !a.identity.get().Complete {
-		a.expect(lacking)
-		return lacking, nil
-	}
-	var needed nameSet
-	defer func() {
-		a.expect(needed)
-		a.catalog.markUnknown(needed)
-	}()
-	for _, name := range lacking {
-		if !a.catalog.expected[name] {
-			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
-			if err != nil && !isObjectFault(err) {
-				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
-			} else if err == nil && !isNeeded {
-				continue
-			}
-		}
-		needed = append(needed, name)
-	}
-	return needed, nil
-}
-
-// interruptCopy returns the error of a round, and makes this slave out of sync, unless the master does not respond.
+// interruptCopy returns the error of a round, and makes this slave out of sync, unless the slave is not the cause.
 func (a *Archive) interruptCopy(ctx context.Context, err error) error {
-	if errors.Is(err, errMasterAway) || ctx.Err() != nil {
+	if errors.Is(err, errMasterAway) || errors.Is(err, errComparisonPaused) || ctx.Err() != nil {
 		return nil //nolint:nilerr // the next round continues
 	}
 	a.replica.copying.Store(true)
@@ -196,27 +131,6 @@ func (a *Archive) adoptCommonObject(ctx context.Context, theirs nameSet) error {
 func (a *Archive) setComplete(complete bool) error {
 	a.identity.set(func(id *identity) { id.Complete = complete })
 	return a.identity.save()
-}
-
-// needsCopy reports whether this slave must copy one of the master's objects. Otherwise it adds the object to the catalog if the
-// directory has it, or records that other objects have its messages.
-func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, size, fileBytes int64) (bool, error) {
-	if known, _ := a.catalog.get(name); known != nil {
-		return true, nil
-	}
-	if x, err := readIndex(ctx, a.objects, name, size); err == nil { // the directory was kept or copied
-		a.save(a.accept(name, size, x.summary(), false)...)
-		return false, nil
-	}
-	x, err := readIndex(ctx, master, name, size)
-	if err != nil {
-		return false, err
-	}
-	if a.catalog.covers(x.summary(), fileBytes) {
-		a.markCovered(name)
-		return false, nil
-	}
-	return true, nil
 }
 
 // copyObject adds one of the master's objects to the catalog, unless other objects have its messages.

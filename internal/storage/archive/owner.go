@@ -238,7 +238,7 @@ func (a *Archive) isCopiedBy(head *manifest) bool {
 func (a *Archive) claimUndescribed(proven int64, objects []*listed, bounds Bounds) (owner, current bool) {
 	master, legacy := a.replica.master.Load(), a.replica.legacyMaster.Load()
 	followsOwner := master != nil && master.Owner
-	sameBucket := followsOwner && master.Shared && master.Location == a.cfg.Location
+	sameBucket := followsOwner && a.sharesBucketWith(master)
 	switch { // any other slave needs proof, because archiveUrl may name another store's archive
 	case legacy && (!a.cfg.Explicit || a.listing.outdated != ""):
 		return true, true

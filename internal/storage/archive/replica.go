@@ -13,7 +13,6 @@ import (
 	"io/fs"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -55,7 +54,7 @@ type masterState struct {
 	ReadOnly bool             `json:"readOnly"` // neither is set before the first listing
 	Oldest   int64            `json:"oldest"`   // no object ends before this commit log offset
 	LogStart int64            `json:"commitLogStart"`
-	Times    Times            `json:"times"`
+	Started  int64            `json:"startedMs"`
 
 	AllTopics    bool `json:"allTopics"`
 	ProbePassed  bool `json:"probePassed"`
@@ -79,17 +78,8 @@ type replicaState struct {
 	offers       chan objectName
 	copying      atomic.Bool // the last round has left objects to copy
 
-	// Only Run uses these.
-	comparedAt time.Time // when all objects were last compared with the master's
-	comparedTo int64     // the master's objects before this commit log offset have been compared, and it can write no more
-	compared   nameSet   // the later ones that have been compared
+	compared comparison // only Run uses it
 }
-
-// HasState reports whether slaves must call Follow. They need the Times before the first object is due.
-func (a *Archive) HasState() bool { return a.InUse() || a.cfg.Times.isSet() }
-
-// NeedsMaster reports whether this slave would lose messages if it mistook its master for one without an archive.
-func (a *Archive) NeedsMaster() bool { return a.AwaitsObjects() || a.usesMasterTimes() }
 
 // Serve responds to a slave's request.
 func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
@@ -105,13 +95,13 @@ func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
 			Store: id.Store, Epochs: id.Epochs, Owned: id.Owned[a.ownedKey()], Copy: id.Copy, Moved: id.MovedFrom, Pruned: a.prunedTombstones(),
 			Location: a.newestLocation(), Shared: a.shared(), Owner: a.owner.owns.Load(), ReadOnly: a.checkOwner() != nil,
 			Oldest: a.oldestObject(), LogStart: a.log.Bounds().Start, ProbePassed: a.probePasses(), LacksObjects: id.awaitsObjects(),
-			Times: a.cfg.Times, AllTopics: id.AllTopics,
+			Started: a.started.UnixMilli(), AllTopics: id.AllTopics,
 		})
 	case !a.catalog.isListed() || a.AwaitsObjects():
 		return nil, a.whyIncomplete()
 	case r.Kind == requestObjects:
 		return fastjson.Marshal(a.catalog.sizes(r.From, r.Offset))
-	case r.Kind == requestRead && isObject && !a.shared():
+	case r.Kind == requestRead && isObject:
 		return a.serveRead(ctx, name, r.Offset, r.Bytes)
 	case r.Kind == requestOffer && isObject:
 		select {
@@ -198,7 +188,6 @@ func (p *peer) ReadAt(ctx context.Context, name string, into []byte, offset int6
 func (a *Archive) Follow(ctx context.Context, call Call) error {
 	if call == nil {
 		a.replica.master.Store(nil)
-		a.followTimes(Times{})
 		a.identity.set(func(id *identity) { id.Complete, id.MovedFrom = true, "" })
 		if !a.replica.legacyMaster.Swap(true) && a.InUse() {
 			a.requestListing()
@@ -211,7 +200,7 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		a.inUse.CompareAndSwap(false, a.AwaitsObjects())
 		return cmp.Or(a.identity.save(), err)
 	}
-	before, sameBucket := a.identity.get(), master.Shared && master.Location == a.cfg.Location
+	before, sameBucket := a.identity.get(), a.sharesBucketWith(master)
 	a.identity.set(func(id *identity) {
 		if master.Store != "" {
 			id.join(master.Store, master.Epochs...)
@@ -223,19 +212,26 @@ func (a *Archive) Follow(ctx context.Context, call Call) error {
 		id.Complete = id.Complete || (sameBucket && !master.LacksObjects)
 		id.AllTopics = id.AllTopics || master.AllTopics
 	})
-	a.followTimes(master.Times)
 	a.replaceTombstones(master.Pruned)
 	if err := a.identity.save(); err != nil {
 		return err
 	}
-	lacksObjects := a.AwaitsObjects() && master.Oldest < master.LogStart
+	lacksObjects := (a.AwaitsObjects() && master.Oldest < master.LogStart) || master.Oldest < a.log.Bounds().Start
 	a.inUse.CompareAndSwap(false, !master.Shared || lacksObjects)
 	a.replica.legacyMaster.Store(false)
 	previous := a.replica.master.Swap(master)
+	if master.Shared && !sameBucket && (previous == nil || previous.Started != master.Started) {
+		a.deps.Log.Warn().Str("archive", a.cfg.Location).Str("masterArchive", master.Location).
+			Msg("this slave does not use its master's bucket, so it may lack archived messages or fill its disk; give all replicas the same archiveUrl")
+	}
 	if previous == nil || previous.Owner != master.Owner || before.newest() != a.identity.get().newest() || !before.Complete {
 		a.requestListing()
 	}
 	return nil
+}
+
+func (a *Archive) sharesBucketWith(master *peer) bool {
+	return master.Shared && master.Location == a.cfg.Location
 }
 
 var errAwaitsObjects = errors.New("this replica does not have its master's objects yet")

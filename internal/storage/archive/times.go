@@ -27,13 +27,17 @@ func (a *Archive) Times() Times {
 
 func (a *Archive) usesMasterTimes() bool { return a.Times() != a.cfg.Times }
 
-// followTimes takes a master's times. The caller saves the identity.
-func (a *Archive) followTimes(master Times) {
+// FollowTimes saves a master's times.
+func (a *Archive) FollowTimes(master Times) error {
 	before := a.Times()
-	a.identity.set(func(id *identity) { id.MasterTimes = master })
+	a.identity.set(func(id *identity) { id.MasterTimes, id.AllTopics = master, id.AllTopics || master.isSet() })
 	if a.Times() != before && a.usesMasterTimes() {
 		a.warnOfTimes("this slave archives by its master's longer retention times, but only until it is promoted; give all replicas the same")
 	}
+	if !a.identity.get().AllTopics { // a replica group without an archive needs no file
+		return nil
+	}
+	return a.identity.save()
 }
 
 // dropMasterTimes runs at a promotion.
@@ -41,7 +45,9 @@ func (a *Archive) dropMasterTimes() {
 	if a.usesMasterTimes() {
 		a.warnOfTimes("this master archives for a shorter time than its former master; unless that is intended, raise its keys and restart it")
 	}
-	a.identity.set(func(id *identity) { id.MasterTimes = Times{} })
+	if a.identity.get().MasterTimes.isSet() {
+		_ = a.FollowTimes(Times{}) // the next start tries again
+	}
 }
 
 func (a *Archive) warnOfTimes(text string) {

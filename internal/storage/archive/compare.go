@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// compare.go: a slave with an archive of its own finds the master's objects whose messages it lacks. Replicas can split the same
+// messages into different objects, so an unknown name needs a read of the index.
+
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+var errComparisonPaused = errors.New("the comparison continues in the next round")
+
+// comparison is what a slave knows of the objects of one run of its master.
+type comparison struct {
+	masterStarted int64
+	at            time.Time // of the last comparison of all objects; zero before the first
+	to            int64     // the master's objects before this commit log offset have been compared, and it can write no more
+
+	covered map[objectName]bool // the master's objects whose messages are in other objects of this slave
+	damaged nameSet             // this slave's faulty objects, on which covered does not rely
+}
+
+// comparesWith reports whether this slave can lack messages that master has archived. master may be nil.
+func (a *Archive) comparesWith(master *peer) bool {
+	if master == nil || !master.Shared {
+		return master.servesObjects()
+	}
+	return master.Owner && !a.sharesBucketWith(master) && a.InUse() && a.identity.get().Complete && a.owner.owns.Load()
+}
+
+func (p *peer) objectsBetween(ctx context.Context, from, to int64) (names nameSet, sizes map[string]int64, err error) {
+	if err := p.fetch(ctx, peerRequest{Kind: requestObjects, From: from, Offset: to}, &sizes); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", errMasterAway, err)
+	}
+	names, ok := parseNames(slices.Collect(maps.Keys(sizes)))
+	if !ok {
+		return nil, nil, errors.New("the master's archive has the format of a later release")
+	}
+	return names, sizes, nil
+}
+
+// updateComparison drops the results that a new master or a damaged object has made invalid.
+func (a *Archive) updateComparison(master *peer) {
+	c := &a.replica.compared
+	if c.masterStarted != master.Started {
+		*c = comparison{masterStarted: master.Started}
+	}
+	damaged := slices.DeleteFunc(a.catalog.faulty(), func(name objectName) bool { return a.catalog.expected[name] })
+	if c.covered == nil || len(damaged.without(c.damaged)) > 0 {
+		c.covered = map[objectName]bool{}
+	}
+	c.damaged = damaged
+}
+
+// beginFullComparison takes all objects of the master. The first comparison includes those that this slave has deleted early,
+// because the retention may have been shorter then. Later ones must not undo each deletion.
+func (a *Archive) beginFullComparison(theirs nameSet) {
+	c := &a.replica.compared
+	maps.DeleteFunc(c.covered, func(name objectName, _ bool) bool { return !theirs.has(name) })
+	if c.at.IsZero() {
+		hasExpired := a.expiryOfUnknown()
+		maps.DeleteFunc(a.listing.removed, func(name objectName, _ bool) bool { return theirs.has(name) && !hasExpired(name) })
+	}
+}
+
+// compareNewObjects finds out whether the master has archived more of a commit log file than this slave did before it deleted the
+// file. That happens if a setting or a consumer offset has changed in between. The next catch-up copies the objects.
+func (a *Archive) compareNewObjects(ctx context.Context, master *peer, bounds Bounds) error {
+	c := &a.replica.compared
+	if c.to >= bounds.Start || !a.owner.owns.Load() {
+		return nil
+	}
+	theirs, sizes, err := master.objectsBetween(ctx, c.to, bounds.Start)
+	if err == nil {
+		_, err = a.expectNeeded(ctx, master, a.lacking(theirs), sizes, bounds.FileBytes)
+	}
+	if err != nil {
+		return a.interruptCopy(ctx, err)
+	}
+	c.to = min(bounds.Start, master.LogStart)
+	return nil
+}
+
+func (a *Archive) lacking(theirs nameSet) nameSet {
+	return slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool {
+		return !a.catalog.expected[name] && (a.catalog.isHealthy(name) || a.listing.removed[name] || a.replica.compared.covered[name])
+	})
+}
+
+// expectNeeded returns the objects that this slave may have to copy, and records them so that a promotion skips none of their
+// messages. A complete slave usually has those messages in objects of its own, so it reads the indexes first.
+func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSet, sizes map[string]int64, fileBytes int64) (nameSet, error) {
+	if !a.identity.get().Complete {
+		a.expect(lacking)
+		return lacking, nil
+	}
+	var needed nameSet
+	defer func() {
+		a.expect(needed)
+		a.catalog.markUnknown(needed)
+	}()
+	began := a.deps.Clock.Now()
+	for _, name := range lacking {
+		if a.deps.Clock.Since(began) > maxCopyTime {
+			a.wake.Notify()
+			return nil, errComparisonPaused
+		}
+		if !a.catalog.expected[name] {
+			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
+			if err != nil && !isObjectFault(err) {
+				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
+			} else if err == nil && !isNeeded {
+				continue
+			}
+		}
+		needed = append(needed, name)
+	}
+	return needed, nil
+}
+
+// needsCopy reports whether this slave must copy one of the master's objects. Otherwise it adds the object to the catalog if the
+// directory has it, or records that other objects have its messages.
+func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, size, fileBytes int64) (bool, error) {
+	if known, _ := a.catalog.get(name); known != nil {
+		return true, nil
+	}
+	if x, err := readIndex(ctx, a.objects, name, size); err == nil { // the directory was kept or copied
+		a.save(a.accept(name, size, x.summary(), false)...)
+		return false, nil
+	}
+	x, err := readIndex(ctx, master, name, size)
+	if err != nil {
+		return false, err
+	}
+	if a.catalog.covers(x.summary(), fileBytes) {
+		a.markCovered(name)
+		a.replica.compared.covered[name] = true
+		return false, nil
+	}
+	return true, nil
+}
