@@ -156,7 +156,7 @@ func (b memoryBucket) Put(ctx context.Context, name string, from io.ReaderAt, si
 }
 
 func (p *virtualPair) runWithBucket(disk *vfs.Mem, bucket memoryBucket, change func(*Config)) *liveBroker {
-	deps := Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial, Log: zerolog.New(&p.logs)}
+	deps := Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial, Log: zerolog.New(&p.logs), Intercept: p.count}
 	deps.OpenBucket = func(archive.Bucket) (archive.Objects, error) { return bucket, nil }
 	return startBroker(p.t, &p.network, deps, func(c *Config) {
 		c.ArchiveURL, c.ArchiveReservedTime = "s3://bucket", 1000
@@ -194,13 +194,39 @@ func TestASlaveWithoutItsMastersBucketSkipsNoMessagesWhenItIsPromoted(t *testing
 func TestASlaveFindsItsMissingObjectsOnceItHasItsMastersBucket(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p, bucket := newPairWithBucketOnMaster(t)
-		require.NoError(t, p.slave.stop())
-		p.slave = p.runWithBucket(p.slaveDisk, bucket, func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave" })
-		p.slave.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
-		time.Sleep(2 * time.Minute)
-		report := p.slave.archive.Report()
-		require.Empty(t, report.Error)
-		require.Zero(t, report.Damaged)
-		require.Equal(t, p.master.archive.Report().Objects, report.Objects)
+		p.requireSlaveJoinsBucket(bucket)
 	})
+}
+
+func (p *virtualPair) requireSlaveJoinsBucket(bucket memoryBucket) {
+	p.t.Helper()
+	require.NoError(p.t, p.slave.stop())
+	p.slave = p.runWithBucket(p.slaveDisk, bucket, func(c *Config) { c.BrokerID, c.BrokerRole, c.BindAddress = 1, store.Slave, "slave" })
+	p.slave.setMaster("0.0.0.0:10911", "0.0.0.0:10912")
+	time.Sleep(2 * time.Minute)
+	report := p.slave.archive.Report()
+	require.Empty(p.t, report.Error)
+	require.Zero(p.t, report.Damaged)
+	require.Equal(p.t, p.master.archive.Report().Objects, report.Objects)
+}
+
+func TestTheMasterCanGetABucketBeforeItsSlave(t *testing.T) {
+	for name, knowsOfBucket := range map[string]bool{"the slave knows of it": true, "the slave archives to its disk": false} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p, bucket := newPairWithoutArchive(t), memoryBucket{archive.NewDirectory(vfs.NewMem(), "/bucket")}
+				require.NoError(t, p.master.stop())
+				if !knowsOfBucket {
+					p.denied.Store(protocol.ExchangeBrokerHAInfo)
+				}
+				p.master = p.runWithBucket(p.masterDisk, bucket, func(c *Config) { c.ArchiveUploadIntervalSeconds = 10 })
+				time.Sleep(time.Minute)
+				p.fillCommitLogFile() // of which the master has already uploaded a part
+				time.Sleep(time.Minute)
+				require.Equal(t, knowsOfBucket, !p.slave.archive.InUse())
+				p.denied.Store(0)
+				p.requireSlaveJoinsBucket(bucket)
+			})
+		})
+	}
 }

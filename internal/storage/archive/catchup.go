@@ -31,7 +31,7 @@ func (a *Archive) hasCopiedAll(master *peer) bool {
 
 func (a *Archive) catchUpIsDue(master *peer) bool {
 	elapsed := a.deps.Clock.Since(a.replica.compared.at)
-	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && len(a.catalog.faulty()) > 0)
+	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && !master.Shared && len(a.catalog.faulty()) > 0)
 }
 
 func (a *Archive) catchUp(ctx context.Context) error {
@@ -58,7 +58,6 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	if !a.owner.owns.Load() {
 		return a.adoptCommonObject(ctx, theirs)
 	}
-	a.beginFullComparison(theirs)
 	lacking := a.lacking(theirs)
 	needed, err := a.expectNeeded(ctx, master, lacking, sizes, bounds.FileBytes)
 	if err != nil {
@@ -86,7 +85,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 	if allCopied { // the master's objects replace this slave's other ones
 		a.giveUp(a.catalog.faulty().before(min(bounds.Start, master.LogStart)).without(theirs))
 	}
-	a.replica.compared.at, a.replica.compared.to = began, min(bounds.Start, master.LogStart)
+	a.replica.compared.finish(began, min(bounds.Start, master.LogStart))
 	a.replica.copying.Store(false)
 	if len(lacking) == 0 && a.identity.get().Complete {
 		return nil

@@ -22,8 +22,12 @@ type comparison struct {
 	at            time.Time // of the last comparison of all objects; zero before the first
 	to            int64     // the master's objects before this commit log offset have been compared, and it can write no more
 
-	covered map[objectName]bool // the master's objects whose messages are in other objects of this slave
-	damaged nameSet             // this slave's faulty objects, on which covered does not rely
+	// unneeded are the master's objects whose messages are in other objects of this slave, or are no longer retained. It is cleared
+	// hourly, because settings and consumer offsets change.
+	unneeded  map[objectName]bool
+	clearedAt time.Time
+	finished  bool    // all objects have been compared since clearedAt
+	damaged   nameSet // this slave's faulty objects, on which unneeded does not rely
 }
 
 // comparesWith reports whether this slave can lack messages that master has archived. master may be nil.
@@ -45,29 +49,21 @@ func (p *peer) objectsBetween(ctx context.Context, from, to int64) (names nameSe
 	return names, sizes, nil
 }
 
-// updateComparison drops the results that a new master or a damaged object has made invalid.
+// updateComparison drops the results that are outdated, or that a new master or a damaged object has made invalid.
 func (a *Archive) updateComparison(master *peer) {
 	c := &a.replica.compared
 	if c.masterStarted != master.Started {
 		*c = comparison{masterStarted: master.Started}
 	}
 	damaged := slices.DeleteFunc(a.catalog.faulty(), func(name objectName) bool { return a.catalog.expected[name] })
-	if c.covered == nil || len(damaged.without(c.damaged)) > 0 {
-		c.covered = map[objectName]bool{}
+	outdated := c.finished && a.deps.Clock.Since(c.clearedAt) >= fullListInterval
+	if c.unneeded == nil || outdated || len(damaged.without(c.damaged)) > 0 {
+		c.unneeded, c.clearedAt, c.finished = map[objectName]bool{}, a.deps.Clock.Now(), false
 	}
 	c.damaged = damaged
 }
 
-// beginFullComparison takes all objects of the master. The first comparison includes those that this slave has deleted early,
-// because the retention may have been shorter then. Later ones must not undo each deletion.
-func (a *Archive) beginFullComparison(theirs nameSet) {
-	c := &a.replica.compared
-	maps.DeleteFunc(c.covered, func(name objectName, _ bool) bool { return !theirs.has(name) })
-	if c.at.IsZero() {
-		hasExpired := a.expiryOfUnknown()
-		maps.DeleteFunc(a.listing.removed, func(name objectName, _ bool) bool { return theirs.has(name) && !hasExpired(name) })
-	}
-}
+func (c *comparison) finish(at time.Time, to int64) { c.at, c.to, c.finished = at, to, true }
 
 // compareNewObjects finds out whether the master has archived more of a commit log file than this slave did before it deleted the
 // file. That happens if a setting or a consumer offset has changed in between. The next catch-up copies the objects.
@@ -89,7 +85,7 @@ func (a *Archive) compareNewObjects(ctx context.Context, master *peer, bounds Bo
 
 func (a *Archive) lacking(theirs nameSet) nameSet {
 	return slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool {
-		return !a.catalog.expected[name] && (a.catalog.isHealthy(name) || a.listing.removed[name] || a.replica.compared.covered[name])
+		return !a.catalog.expected[name] && (a.catalog.isHealthy(name) || a.replica.compared.unneeded[name])
 	})
 }
 
@@ -115,7 +111,7 @@ func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSe
 			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
 			if err != nil && !isObjectFault(err) {
 				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
-			} else if err == nil && !isNeeded {
+			} else if !isNeeded && (err == nil || a.listing.removed[name]) { // the master may have just deleted it too
 				continue
 			}
 		}
@@ -125,7 +121,7 @@ func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSe
 }
 
 // needsCopy reports whether this slave must copy one of the master's objects. Otherwise it adds the object to the catalog if the
-// directory has it, or records that other objects have its messages.
+// directory has it, or records that it is not needed.
 func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, size, fileBytes int64) (bool, error) {
 	if known, _ := a.catalog.get(name); known != nil {
 		return true, nil
@@ -138,9 +134,9 @@ func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, 
 	if err != nil {
 		return false, err
 	}
-	if a.catalog.covers(x.summary(), fileBytes) {
+	if summary := x.summary(); a.catalog.covers(summary, fileBytes) || (!a.catalog.expected[name] && !a.wouldKeep(name, summary)) {
 		a.markCovered(name)
-		a.replica.compared.covered[name] = true
+		a.replica.compared.unneeded[name] = true
 		return false, nil
 	}
 	return true, nil

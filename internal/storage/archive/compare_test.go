@@ -12,24 +12,40 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSlaveCopiesWhatItHasDeletedEarlyOnceItsMasterHasRestarted(t *testing.T) {
+func TestSlaveCopiesWhatItHasDeletedOnlyIfRetentionNeedsItAgain(t *testing.T) {
 	_, catalog := golden(t, catalogFile)
-	master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
-	slave := startReplica(t, goldenDisk(t, catalog), "slave", nil, master)
-	slave.deps.Policy = func(string) Policy { return Policy{ReserveHours: 1} }
-	slave.deps.PolicyVersion = func() string { return "1" }
-	slave.deps.Consumed = func(string) map[int32]int64 { return nil }
-	for range 3 {
-		slave.deps.Clock.(*clockwork.FakeClock).Advance(deletionDelay)
-		require.NoError(t, slave.expire(t.Context()))
+	for _, sameName := range []bool{true, false} {
+		master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
+		if original := master.catalog.all(0); !sameName {
+			addVariant(t, master, 1)
+			master.forget(original)
+		}
+		slave := startReplica(t, goldenDisk(t, catalog), "slave", nil, master)
 		require.NoError(t, slave.catchUp(t.Context()))
-	}
-	require.True(t, slave.catalog.isEmpty())
+		policy, clock := Policy{ReserveHours: 1}, slave.deps.Clock.(*clockwork.FakeClock)
+		slave.deps.Policy = func(string) Policy { return policy }
+		slave.deps.PolicyVersion = func() string { return "1" }
+		for range 3 {
+			clock.Advance(deletionDelay)
+			require.NoError(t, slave.expire(t.Context()))
+			require.NoError(t, slave.catchUp(t.Context()))
+		}
+		restartMaster := func() {
+			master.started = master.started.Add(time.Hour)
+			require.NoError(t, slave.Follow(t.Context(), master.Serve))
+		}
+		restartMaster()
+		require.NoError(t, slave.catchUp(t.Context()))
+		require.True(t, slave.catalog.isEmpty())
 
-	master.started = master.started.Add(time.Hour)
-	require.NoError(t, slave.Follow(t.Context(), master.Serve))
-	require.NoError(t, slave.catchUp(t.Context()))
-	requireGoldenMessages(t, slave)
+		if policy.ReserveHours = 8760; sameName {
+			restartMaster()
+		} else {
+			clock.Advance(fullListInterval)
+		}
+		require.NoError(t, slave.catchUp(t.Context()))
+		requireGoldenMessages(t, slave)
+	}
 }
 
 func TestSlaveReadsEachCoveredIndexOnceAndInSeveralRounds(t *testing.T) {
@@ -51,15 +67,13 @@ func TestSlaveReadsEachCoveredIndexOnceAndInSeveralRounds(t *testing.T) {
 	require.NoError(t, slave.catchUp(t.Context()))
 	require.Less(t, reads, variants)
 	require.NoError(t, slave.CheckInSync())
-	for range 2 {
-		require.NoError(t, slave.catchUp(t.Context()))
-		require.Equal(t, variants, reads)
-		clock.Advance(fullListInterval)
-	}
+	require.NoError(t, slave.catchUp(t.Context()))
+	require.Equal(t, variants, reads)
 
+	clock.Advance(listInterval)
 	require.NoError(t, slave.objects.Remove(t.Context(), slave.catalog.all(0)[0].name.String()))
 	require.NoError(t, master.objects.Remove(t.Context(), slave.catalog.all(0)[0].name.String()))
-	require.NoError(t, slave.list(t.Context()))
+	require.NoError(t, slave.listFrom(t.Context(), 0, nil))
 	for range 2 {
 		require.NoError(t, slave.catchUp(t.Context()))
 	}

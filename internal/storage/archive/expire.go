@@ -35,36 +35,65 @@ type expiryState struct {
 	summary     atomic.Pointer[retentionSummary]
 }
 
-// markNeeded sets needed and endMs of each object. A topic whose setting was removed keeps the retention that its objects were
-// written with, so that a lost setting deletes nothing.
+// retention says which archived messages of a topic are still needed.
+type retention struct {
+	Policy
+	unconsumedFrom func(queueID int32) int64
+}
+
+func (a *Archive) retentionOf(topic string) retention {
+	consumed := a.deps.Consumed(topic)
+	r := retention{Policy: a.deps.Policy(topic), unconsumedFrom: func(id int32) int64 { return consumed[id] }}
+	if a.Times().UnconsumedHours > 0 {
+		r.unconsumedFrom = a.progress.lowest(topic, consumed)
+	}
+	return r
+}
+
+// hours returns how long messages in an object of a class are kept. A topic whose setting was removed keeps the retention that its
+// objects were written with, so that a lost setting deletes nothing.
+func (r *retention) hours(written class, isUnconsumed bool) int64 {
+	reserve, unconsumed := r.ReserveHours, r.UnconsumedHours
+	if written.unconsumed {
+		unconsumed = cmp.Or(unconsumed, written.hours)
+	} else {
+		reserve = cmp.Or(reserve, written.hours)
+	}
+	if isUnconsumed {
+		return max(reserve, unconsumed)
+	}
+	return reserve
+}
+
+// wouldKeep reports whether retention would keep an object that the catalog lacks.
+func (a *Archive) wouldKeep(name objectName, summary *index) bool {
+	var r retention
+	for i, b := range summary.blocks {
+		if i == 0 || b.topic != summary.blocks[i-1].topic {
+			r = a.retentionOf(b.topic)
+		}
+		if b.firstPhy >= r.DeletedAt && a.nowMs()-b.lastMs < hoursMs(r.hours(name.class, b.end > r.unconsumedFrom(b.id))) {
+			return true
+		}
+	}
+	return false
+}
+
+// markNeeded sets needed and endMs of each object.
 func (a *Archive) markNeeded(objects []*object, nowMs int64) {
 	for _, o := range objects {
 		o.needed, o.endMs, o.keptFor = false, 0, ""
 	}
 	for topic, ids := range a.catalog.queueIDs() {
-		p := a.deps.Policy(topic)
-		consumed := a.deps.Consumed(topic)
-		lowest := func(id int32) int64 { return consumed[id] }
-		if a.Times().UnconsumedHours > 0 {
-			lowest = a.progress.lowest(topic, consumed)
-		}
+		r := a.retentionOf(topic)
 		for _, id := range ids {
-			unconsumedFrom := lowest(id)
-			a.checkRestart(topic, id, p.DeletedAt)
+			unconsumedFrom := r.unconsumedFrom(id)
+			a.checkRestart(topic, id, r.DeletedAt)
 			a.catalog.withQueue(queueKey{topic, id}, func(q *queueSpans) {
-				for s := range q.since(p.DeletedAt).all() {
-					o, reserve, unconsumed := s.object, p.ReserveHours, p.UnconsumedHours
-					if o.name.unconsumed {
-						unconsumed = cmp.Or(unconsumed, o.name.hours)
-					} else {
-						reserve = cmp.Or(reserve, o.name.hours)
-					}
-					ageMs := nowMs - s.lastMs
-					o.needed = o.needed || ageMs < hoursMs(reserve) || ageMs < hoursMs(unconsumed) && s.end() > unconsumedFrom
-					if s.end() > unconsumedFrom || o.name.unconsumed {
-						reserve = max(reserve, unconsumed)
-					}
-					if endMs := s.lastMs + hoursMs(reserve); endMs > o.endMs {
+				for s := range q.since(r.DeletedAt).all() {
+					o, isUnconsumed := s.object, s.end() > unconsumedFrom
+					o.needed = o.needed || nowMs-s.lastMs < hoursMs(r.hours(o.name.class, isUnconsumed))
+					if endMs := s.lastMs + hoursMs(r.hours(o.name.class, isUnconsumed || o.name.unconsumed)); endMs > o.endMs {
 						o.endMs, o.keptFor = endMs, topic
 					}
 				}

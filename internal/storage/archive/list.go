@@ -454,6 +454,8 @@ func (a *Archive) dropAbsent(from int64, objects []*listed, c *claim, bounds Bou
 			dropped = append(dropped, name)
 		case head != nil && c.current && !a.writes() && name.lastPhy < head.LogStart && !head.objects.has(name):
 			dropped = append(dropped, name)
+		case head != nil && !a.deps.IsMaster() && a.previousLocation() != "" && name.lastPhy >= bounds.Start && !head.objects.has(name):
+			dropped = append(dropped, name) // this slave has left it in its former location, and the commit log still has its messages
 		case expected && (name.lastPhy >= bounds.Start || hasExpired(name)):
 			dropped = append(dropped, name)
 		case expected && a.identity.get().Complete:

@@ -28,6 +28,7 @@ func openReplica(t *testing.T, disk vfs.FS, addr string, bucket Objects, master 
 	a := New(Config{Root: "/store", Dir: "/bucket", Bucket: bucket, Addr: addr, Explicit: true, CacheBytes: MinCacheBytes}, Deps{
 		Clock: clockwork.NewFakeClockAt(time.UnixMilli(goldenMs)), Log: zerolog.Nop(), Random: rand.New(rand.NewPCG(1, 1)).Int64,
 		Policy:       func(string) Policy { return Policy{} },
+		Consumed:     func(string) map[int32]int64 { return nil },
 		IsMaster:     func() bool { return master == nil },
 		CheckCurrent: func() error { return nil },
 		Tombstones:   func() map[string]int64 { return nil },

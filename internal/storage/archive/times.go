@@ -5,6 +5,8 @@
 
 package archive
 
+import "rocketd/vfs"
+
 // Times are the retention times that a Broker's configuration gives all topics. 0 turns a rule off.
 type Times struct {
 	ReservedHours   int64 `json:"reservedHours"`
@@ -27,7 +29,7 @@ func (a *Archive) Times() Times {
 
 func (a *Archive) usesMasterTimes() bool { return a.Times() != a.cfg.Times }
 
-// FollowTimes saves a master's times.
+// FollowTimes saves a master's times. Like Save, it does not fail on a full disk.
 func (a *Archive) FollowTimes(master Times) error {
 	before := a.Times()
 	a.identity.set(func(id *identity) { id.MasterTimes, id.AllTopics = master, id.AllTopics || master.isSet() })
@@ -37,7 +39,10 @@ func (a *Archive) FollowTimes(master Times) error {
 	if !a.identity.get().AllTopics { // a replica group without an archive needs no file
 		return nil
 	}
-	return a.identity.save()
+	if err := a.identity.save(); !vfs.Full(err) {
+		return err
+	}
+	return nil
 }
 
 // dropMasterTimes runs at a promotion.

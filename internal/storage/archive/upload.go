@@ -93,7 +93,8 @@ func (a *Archive) required(topics []string, base, end int64, withUnconsumed bool
 
 func (a *Archive) upload(ctx context.Context) error {
 	err := a.uploadDue(ctx)
-	if err == nil && a.writes() {
+	// A slave without its master's bucket waits until a file is due, because a rolling restart may be about to give it archiveUrl.
+	if master := a.replica.master.Load(); err == nil && a.writes() && (master == nil || !master.Shared) {
 		err = a.uploadEarly(ctx)
 	}
 	if err == nil && a.writes() {
