@@ -153,6 +153,32 @@ func archiveAbandoned(_ *Snapshot, b *Broker) *Finding {
 	}
 }
 
+// bucket returns the location of a Broker's archive if that is in S3, or else "".
+func (b *Broker) bucket() string {
+	if a := b.Archive(); a != nil && a.Shared {
+		return a.Location
+	}
+	return ""
+}
+
+// archiveURLDiffers reports replicas that do not share one bucket. Their directories may differ.
+func archiveURLDiffers(s *Snapshot, b *Broker) *Finding {
+	master := s.serving[b.Name]
+	reports := func(b *Broker) bool { return b != nil && b.Err == nil && b.report != nil && b.canArchive }
+	if !reports(b) || !reports(master) || b.bucket() == master.bucket() {
+		return nil
+	}
+	user, other := master, b
+	if master.bucket() == "" {
+		user, other = b, master
+	}
+	return &Finding{
+		detail: b.Addr, Level: Watch, What: say.T("its replicas do not share one archive bucket"),
+		Evidence: say.T("{1} uses {2}, but {3} does not. A failover splits the archive, and a restore then lacks messages.", user.Addr, user.bucket(), other.Addr),
+		WayOut:   say.T("Give all replicas the same archiveUrl."),
+	}
+}
+
 // archiveIncomplete reports a slave that lacks old messages of its master, because replication copies only the commit log.
 func archiveIncomplete(s *Snapshot, b *Broker) *Finding {
 	master := s.serving[b.Name]

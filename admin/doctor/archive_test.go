@@ -158,3 +158,35 @@ func TestTheRemedyForExpiredMessagesNamesTheLimitingSetting(t *testing.T) {
 		require.Regexp(t, c.want, say.English.Text(p.last.Findings[0].WayOut), "%+v", c)
 	}
 }
+
+func TestReplicasWithDifferentBucketsAreReported(t *testing.T) {
+	at := func(location string, shared bool) *diagnostics.Archive {
+		return &diagnostics.Archive{Known: true, Location: location, Shared: shared}
+	}
+	const differs = "watch archive-url-differs"
+	for name, c := range map[string]struct {
+		master, slave *diagnostics.Archive
+		want          string
+	}{
+		"one bucket":        {at("s3://b/p", true), at("s3://b/p", true), ""},
+		"two directories":   {at("/a", false), at("/b", false), ""},
+		"a mistyped prefix": {at("s3://b/p", true), at("s3://b/q", true), differs},
+		"only the master":   {at("s3://b/p", true), nil, differs},
+		"only the slave":    {at("/a", false), at("s3://b/p", true), differs},
+	} {
+		p := newFixture()
+		p.master.Config, p.slave.Config = "archiveUrl=", "archiveUrl="
+		reportArchive(t, p.master, c.master)
+		reportArchive(t, p.slave, c.slave)
+		p.diagnose(0)
+		require.Equal(t, c.want, p.diagnose(time.Second), name)
+	}
+}
+
+func TestAPromotionThatHasShortenedTheArchiveTimesIsReported(t *testing.T) {
+	p := newFixture()
+	p.master.Status = map[string]string{diagnostics.Field: `{"formerArchiveTimes":"archiveReservedTime=720"}`}
+	p.diagnose(0)
+	require.Equal(t, "watch retention-differs", p.diagnose(time.Second))
+	require.Contains(t, p.firstFindingText(), "its former master had archiveReservedTime=720")
+}

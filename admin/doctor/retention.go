@@ -120,6 +120,18 @@ func slaveRetentionDiffers(slave, master *Broker) *Finding {
 	}
 }
 
+// promotionShortenedRetention does not need the former master, which may be down.
+func promotionShortenedRetention(_ *Snapshot, b *Broker) *Finding {
+	if b.Err != nil || b.report == nil || b.report.FormerArchiveTimes == "" {
+		return nil
+	}
+	return &Finding{
+		detail: b.Addr, Level: Watch, What: say.T("keeps messages for a shorter time than its former master"),
+		Evidence: say.T("{1} has {2}, but its former master had {3}.", b.Addr, b.describeRetention(""), b.report.FormerArchiveTimes),
+		WayOut:   say.T("Raise the keys and restart the Broker before retention deletes messages. If the change is intended, a restart ends this warning."),
+	}
+}
+
 func retentionDiffers(s *Snapshot, b *Broker) *Finding {
 	if !b.canArchive {
 		return nil

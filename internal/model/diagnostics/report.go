@@ -94,6 +94,8 @@ type BrokerReport struct {
 	ScheduledDeleted bool `json:"scheduledDeleted,omitempty"`
 	// Archive is nil unless the Broker has one.
 	Archive *Archive `json:"archive,omitempty"`
+	// FormerArchiveTimes has the former master's keys, if this Broker's promotion has shortened them.
+	FormerArchiveTimes string `json:"formerArchiveTimes,omitempty"`
 	// ReplicationError is why a slave fails to replicate the commit log.
 	ReplicationError string `json:"replicationError,omitempty"`
 

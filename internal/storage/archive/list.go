@@ -145,7 +145,7 @@ func (a *Archive) listFrom(ctx context.Context, from int64, offered nameSet) err
 	if head, err = a.ignoreOutdated(head, objects, bounds); err != nil {
 		return err
 	}
-	c, err := a.findClaim(head, objects, bounds)
+	c, err := a.findClaim(head, objects, offered, bounds)
 	if err != nil {
 		return err
 	}

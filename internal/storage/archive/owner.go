@@ -60,6 +60,15 @@ func (c *claim) hasNewest() bool {
 	return c.proven >= 0 && c.proven == c.history[len(c.history)-1].lastPhy
 }
 
+// proveWith counts the objects that a slave has verified with its commit log.
+func (c *claim) proveWith(offered nameSet) {
+	for _, name := range offered {
+		if c.history.has(name) {
+			c.proven = max(c.proven, name.lastPhy)
+		}
+	}
+}
+
 // writes reports whether this Broker uploads objects and writes manifests.
 func (a *Archive) writes() bool {
 	return a.owner.owns.Load() && !a.owner.claimants.waiting.Load() && (!a.shared() || a.deps.IsMaster())
@@ -111,7 +120,7 @@ func (a *Archive) checkOwner() error {
 	return nil
 }
 
-func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c claim, err error) {
+func (a *Archive) findClaim(head *manifest, objects []*listed, offered nameSet, bounds Bounds) (c claim, err error) {
 	c.history = historyOf(head, objects)
 	if c.proven, err = a.newestOwn(c.history, bounds); err != nil {
 		return c, err
@@ -123,6 +132,7 @@ func (a *Archive) findClaim(head *manifest, objects []*listed, bounds Bounds) (c
 	}
 	id := a.identity.get()
 	if head == nil {
+		c.proveWith(offered.before(bounds.Start))
 		c.owner, c.current = a.claimUndescribed(c.proven, objects, bounds)
 	} else {
 		c.owner, c.current = a.claimDescribed(head, &c, bounds)

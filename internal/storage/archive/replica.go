@@ -78,6 +78,8 @@ type replicaState struct {
 	offers       chan objectName
 	copying      atomic.Bool // the last round has left objects to copy
 
+	longerTimes atomic.Pointer[Times] // of the former master, if this start was a promotion that has shortened them
+
 	compared comparison // only Run uses it
 }
 
@@ -97,12 +99,6 @@ func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
 			Oldest: a.oldestObject(), LogStart: a.log.Bounds().Start, ProbePassed: a.probePasses(), LacksObjects: id.awaitsObjects(),
 			Started: a.started.UnixMilli(), AllTopics: id.AllTopics,
 		})
-	case !a.catalog.isListed() || a.AwaitsObjects():
-		return nil, a.whyIncomplete()
-	case r.Kind == requestObjects:
-		return fastjson.Marshal(a.catalog.sizes(r.From, r.Offset))
-	case r.Kind == requestRead && isObject:
-		return a.serveRead(ctx, name, r.Offset, r.Bytes)
 	case r.Kind == requestOffer && isObject:
 		select {
 		case a.replica.offers <- name:
@@ -110,6 +106,12 @@ func (a *Archive) Serve(ctx context.Context, request string) ([]byte, error) {
 		default: // the slave repeats it
 		}
 		return nil, nil
+	case !a.catalog.isListed() || a.AwaitsObjects():
+		return nil, a.whyIncomplete()
+	case r.Kind == requestObjects:
+		return fastjson.Marshal(a.catalog.sizes(r.From, r.Offset))
+	case r.Kind == requestRead && isObject:
+		return a.serveRead(ctx, name, r.Offset, r.Bytes)
 	}
 	return nil, fmt.Errorf("invalid request for the archive: %.200q", request)
 }
@@ -245,6 +247,8 @@ func (a *Archive) CheckInSync() error {
 	switch {
 	case master == nil && a.AwaitsObjects(): // it has restarted
 		return errAwaitsObjects
+	case master != nil && master.Oldest < bounds.Start && a.InUse() && a.previousLocation() != "":
+		return fmt.Errorf("this slave has not found its objects of %s in %s: correct archiveUrl, or copy them", a.previousLocation(), a.fullLocation())
 	case master == nil || a.hasCopiedAll(master):
 		return nil
 	case (master.ReadOnly || master.LacksObjects) && (bounds.Start > 0 || bounds.End == 0):
@@ -266,15 +270,28 @@ func (a *Archive) CheckInSync() error {
 
 // offer tells the master of this slave's uploads that its commit log cannot prove.
 func (a *Archive) offer(ctx context.Context) {
-	master, head := a.replica.master.Load(), a.owner.head.Load()
-	if master == nil || head == nil || !a.shared() {
+	master := a.replica.master.Load()
+	if master == nil || !a.shared() {
 		return
 	}
-	for _, o := range a.catalog.all(0) {
-		if !o.uploadedAt.IsZero() && o.name.lastPhy < master.LogStart && !head.objects.has(o.name) {
-			if _, err := master.send(ctx, peerRequest{Kind: requestOffer, Object: o.name.String()}); err != nil {
-				return // the next listing tries again
-			}
+	for _, name := range a.unknownToMaster(master) {
+		if _, err := master.send(ctx, peerRequest{Kind: requestOffer, Object: name.String()}); err != nil {
+			return // the next listing tries again
 		}
 	}
+}
+
+// unknownToMaster returns the objects to offer. Before the first manifest, the newest one proves all earlier ones.
+func (a *Archive) unknownToMaster(master *peer) (names nameSet) {
+	head := a.owner.head.Load()
+	for _, o := range a.catalog.all(0) {
+		switch {
+		case o.name.lastPhy >= master.LogStart:
+		case head == nil && o.verified:
+			names = append(names[:0], o.name)
+		case head != nil && !o.uploadedAt.IsZero() && !head.objects.has(o.name):
+			names = append(names, o.name)
+		}
+	}
+	return names
 }

@@ -5,7 +5,11 @@
 
 package archive
 
-import "rocketd/vfs"
+import (
+	"fmt"
+
+	"rocketd/vfs"
+)
 
 // Times are the retention times that a Broker's configuration gives all topics. 0 turns a rule off.
 type Times struct {
@@ -49,10 +53,20 @@ func (a *Archive) FollowTimes(master Times) error {
 func (a *Archive) dropMasterTimes() {
 	if a.usesMasterTimes() {
 		a.warnOfTimes("this master archives for a shorter time than its former master; unless that is intended, raise its keys and restart it")
+		a.replica.longerTimes.Store(new(a.identity.get().MasterTimes))
 	}
 	if a.identity.get().MasterTimes.isSet() {
 		_ = a.FollowTimes(Times{}) // the next start tries again
 	}
+}
+
+// FormerTimes returns the former master's keys if this start was a promotion that has shortened the times, or else "".
+func (a *Archive) FormerTimes() string {
+	t := a.replica.longerTimes.Load()
+	if t == nil {
+		return ""
+	}
+	return fmt.Sprintf("archiveReservedTime=%d, archiveUnconsumedTime=%d", t.ReservedHours, t.UnconsumedHours)
 }
 
 func (a *Archive) warnOfTimes(text string) {
