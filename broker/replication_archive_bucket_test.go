@@ -148,6 +148,9 @@ func TestAMasterServesWhatItsSlaveHasUploadedBeforeTheFirstManifest(t *testing.T
 					restartMaster()
 				}
 				p.awaitFirstMessages(protocol.Success)
+				if masterFirst {
+					require.NotContains(t, p.logs.String(), "does not own its archive")
+				}
 			})
 		})
 	}
