@@ -83,7 +83,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		}
 	}
 	if allCopied { // the master's objects replace this slave's other ones
-		a.giveUp(a.catalog.faulty().before(min(bounds.Start, master.LogStart)).without(theirs))
+		a.giveUp(a.faultyBeforeComparison().before(min(bounds.Start, master.LogStart)).without(theirs))
 	}
 	a.replica.compared.finish(began, min(bounds.Start, master.LogStart))
 	a.replica.copying.Store(false)

@@ -63,6 +63,13 @@ func (a *Archive) updateComparison(master *peer) {
 	c.damaged = damaged
 }
 
+// faultyBeforeComparison omits the objects whose damage a read has found since updateComparison, because unneeded may rely on them.
+func (a *Archive) faultyBeforeComparison() nameSet {
+	return slices.DeleteFunc(a.catalog.faulty(), func(name objectName) bool {
+		return !a.catalog.expected[name] && !a.replica.compared.damaged.has(name)
+	})
+}
+
 func (c *comparison) finish(at time.Time, to int64) { c.at, c.to, c.finished = at, to, true }
 
 // compareNewObjects finds out whether the master has archived more of a commit log file than this slave did before it deleted the

@@ -79,3 +79,28 @@ func TestSlaveReadsEachCoveredIndexOnceAndInSeveralRounds(t *testing.T) {
 	}
 	requireGoldenMessages(t, slave) // from an object that was covered
 }
+
+func TestSlaveReplacesAnObjectThatAReadFindsMissingDuringAComparison(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
+	original := master.catalog.all(0)
+	addVariant(t, master, 1)
+	master.forget(original)
+	slave := startReplica(t, goldenDisk(t, catalog), "slave", nil, master)
+	require.NoError(t, slave.catchUp(t.Context()))
+
+	require.NoError(t, slave.objects.Remove(t.Context(), original[0].name.String()))
+	require.NoError(t, slave.Follow(t.Context(), func(ctx context.Context, request string) ([]byte, error) {
+		if strings.Contains(request, requestObjects) {
+			_, err := slave.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
+			require.ErrorIs(t, err, ErrUnavailable)
+		}
+		return master.Serve(ctx, request)
+	}))
+	slave.replica.copying.Store(true) // which makes a comparison due
+	for range 2 {
+		require.NoError(t, slave.catchUp(t.Context()))
+		slave.deps.Clock.(*clockwork.FakeClock).Advance(listInterval)
+	}
+	requireGoldenMessages(t, slave)
+}
