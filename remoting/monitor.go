@@ -29,9 +29,10 @@ type monitor struct {
 	conns map[uint64]*conn // by id, so that the simulator can repeat their order; guarded by mu
 	empty notify.Signal    // signaled when the last connection is removed
 
-	open    context.Context    // canceled when no more connections are accepted
-	close   context.CancelFunc // cancels the open context; called with mu held
-	opening sync.WaitGroup     // connections still in the handshake
+	open       context.Context    // canceled when no more connections are accepted
+	close      context.CancelFunc // cancels the open context; called with mu held
+	opening    sync.WaitGroup     // connections still in the handshake
+	lastAccept time.Time          // only Serve uses it
 
 	retainer Retainer // takes the connections after their drain; may be nil; set before any of them drains
 

@@ -130,6 +130,26 @@ func (c *conn) serveReplay() {
 	c.replay = nil
 }
 
+// handshakeGrace is the time from an accept to the first request, with the round trips of TLS.
+const handshakeGrace = 200 * time.Millisecond
+
+// awaitHandshakes lets new connections receive their first bytes if another Server follows. Only then can they be retained.
+func (w *monitor) awaitHandshakes() {
+	left := handshakeGrace - time.Since(w.lastAccept)
+	if w.retainer == nil || left <= 0 {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		w.opening.Wait() // stopAccepting ends the remaining handshakes
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(left):
+	}
+}
+
 // maxDrainStall is how long a write may make no progress while retained connections wait for the end of the drain.
 const maxDrainStall = time.Second
 

@@ -134,6 +134,7 @@ func (s *Server) admit(nc net.Conn, w *monitor) {
 	s.open.Add(1)
 	s.counts.opened.Add(1)
 	w.opening.Add(1)
+	w.lastAccept = time.Now()
 	go func() {
 		c := s.handshake(nc, slot, w)
 		if c == nil {
@@ -155,6 +156,7 @@ func (s *Server) release(slot *ConnSlot) {
 // shutdown closes the connections of one listener: it sends GO_AWAY if configured, stops reading, waits for in-flight
 // requests, and drops those that exceed the drain timeout.
 func (s *Server) shutdown(w *monitor) {
+	w.awaitHandshakes()
 	w.stopAccepting()
 	if s.cfg.GracefulShutdown && w.retainer == nil {
 		s.goAway.Store(true)
