@@ -123,6 +123,7 @@ func (b *Broker) onDrain() {
 	if b.gate != nil {
 		b.gate.Drain()
 		b.cluster.Drain()
+		b.archive.Drain()
 	}
 }
 

@@ -69,6 +69,9 @@ type cache struct {
 	slots   chan struct{}
 	disk    diskCache
 
+	draining context.Context // once it is canceled, requests wait for no fetch
+	drain    context.CancelFunc
+
 	mu    sync.Mutex
 	parts map[partKey]*part
 	// A block moves to finished when a consumer has read its end. These are evicted first, each list from its back.
@@ -84,6 +87,7 @@ func newCache(limit int64, clock clockwork.Clock) *cache {
 	c := &cache{limit: limit, clock: clock, decoder: sync.OnceValue(codec.NewDecoder), parts: map[partKey]*part{}}
 	c.slots = make(chan struct{}, min(max(limit/fetchBytes, blocksAhead), parallelFetches))
 	c.ctx, c.close = context.WithCancel(context.Background())
+	c.draining, c.drain = context.WithCancel(context.Background())
 	return c
 }
 
@@ -190,6 +194,8 @@ func (c *cache) get(key partKey, fetch fetchFunc) (*part, error) {
 	case <-p.done:
 		return p, p.err
 	case <-timeout.Chan():
+		return nil, errSlow
+	case <-c.draining.Done():
 		return nil, errSlow
 	}
 }
