@@ -319,7 +319,7 @@ func offsetIn(topic string, rec []byte) int64 {
 }
 
 func (t *request) writeCheckpoint(ck *pop.Checkpoint, next int64) error {
-	t.s.inflight.Track(t.popTimeMs)
+	t.s.inflight.Track(max(t.popTimeMs, t.s.recoveredMs.Load()+1))
 	return t.s.writePop(ck, t.reviveQueue, next)
 }
 

@@ -169,7 +169,9 @@ type Service struct {
 	timer *delay.Timer // nil if the timer is disabled; all pops are then rejected
 	// recoveredEnd is the end of the commit log when this master started.
 	recoveredEnd int64
-	firstPop     sync.Once
+	// recoveredMs is no earlier than the checkpoints that this Broker found when it began to serve pops. inflight lacks them.
+	recoveredMs atomic.Int64
+	firstPop    sync.Once
 
 	queues          pop.Queues
 	inflight        pop.Flights
