@@ -190,3 +190,16 @@ func TestAPromotionThatHasShortenedTheArchiveTimesIsReported(t *testing.T) {
 	require.Equal(t, "watch retention-differs", p.diagnose(time.Second))
 	require.Contains(t, p.firstFindingText(), "its former master had archiveReservedTime=720")
 }
+
+func TestTheRemedyForAnOutOfSyncSlaveNamesTheMastersArchive(t *testing.T) {
+	p := newFixture()
+	p.master.Config = "haMaxGapNotInSync=1000"
+	p.responses = map[int32]*protocol.Command{protocol.GetBrokerHAStatus: {Body: []byte(`{"haConnectionInfo":[{"diff":5,"inSync":false}]}`)}}
+	p.diagnose(0)
+	require.Equal(t, "watch slave-metadata", p.diagnose(time.Minute))
+	require.NotContains(t, p.firstFindingText(), "archiveUrl")
+
+	reportArchive(t, p.master, &diagnostics.Archive{Location: "/archive", Objects: 3})
+	require.Equal(t, "watch slave-metadata", p.diagnose(time.Minute))
+	require.Contains(t, p.firstFindingText(), "the objects in /archive: check its archiveUrl")
+}

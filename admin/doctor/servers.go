@@ -226,12 +226,16 @@ func slaveLacksMetadata(_ *Snapshot, b *Broker) *Finding {
 	maxLag, _ := strconv.ParseInt(b.Config["haMaxGapNotInSync"], 10, 64)
 	for _, slave := range b.Slaves.HAConnectionInfo {
 		if !slave.InSync && slave.Diff < maxLag {
-			return &Finding{
+			f := &Finding{
 				Level: Watch, What: say.T("a slave does not replicate topics, groups and offsets"),
 				Evidence: say.T("The master reports {1} as out of sync, although it replicates the commit log.", slave.Addr),
 				WayOut:   say.T("See the slave's broker.log. Check its internal credentials, and that it can reach the master's listenPort."),
 				Command:  say.Command("haStatus", "-b", b.Addr),
 			}
+			if a := b.Archive(); a != nil && a.Objects > 0 {
+				f.WayOut = say.T("{1} It also needs the objects in {2}: check its archiveUrl, or wait until it has copied them.", f.WayOut, a.Location)
+			}
+			return f
 		}
 	}
 	return nil
