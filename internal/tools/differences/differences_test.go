@@ -87,7 +87,7 @@ var cases = map[string][2][]string{
 	"topic-removed":         {{"delayed", "scheduled"}, {"transactions"}},
 	"offset-in-memory":      {{"5GiB", "accessMessageInMemoryMaxRatio=1"}, {"3GiB"}},
 	"slave-start-offset":    {{slave, "slaveReadEnable=true"}, {syncMaster, slave + controller, "slaveReadEnable=true " + dledger}},
-	"ha-whole-log":          {{slave}, {slave + "3GiB", slave + "syncFromLastFile=true"}},
+	"ha-whole-log":          {{slave, slave + "syncFromLastFile=true"}, {slave + "3GiB"}},
 	"ha-foreign":            {{slave}, {syncMaster}},
 	"controller-mode-acks":  {{controller}, {dledger, "flushDiskType=SYNC_FLUSH"}},
 	"controller-mode-roles": {{controller}, {"slaveReadEnable=true"}},

@@ -102,12 +102,10 @@ var rules = []rule{
 		action: "set slaveReadEnable=true on the slaves if they must not wait.",
 	},
 	{
-		id: "ha-whole-log",
-		applies: func(b *Broker) bool {
-			return b.isFixedSlave() && b.CommitLogBytes == 0 && !b.changes("syncFromLastFile")
-		},
-		effect: "This empty slave replicates the master's whole commit log, not only its last file.",
-		action: "give it as much disk space as the master, or set syncFromLastFile=true.",
+		id:      "ha-whole-log",
+		applies: func(b *Broker) bool { return b.isFixedSlave() && b.CommitLogBytes == 0 },
+		effect:  "This empty slave replicates the master's whole commit log, not only its last file.",
+		action:  "give it as much disk space as the master, and a NameServer.",
 	},
 	{
 		id:      "ha-foreign",
