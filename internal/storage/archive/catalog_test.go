@@ -148,7 +148,7 @@ func BenchmarkLargeCatalog(b *testing.B) {
 	require.NoError(b, a.begin(b.Context()))
 	started := time.Now()
 	clock.Advance(time.Hour)
-	require.NoError(b, a.expire(b.Context()))
+	stall := longestLookupDuring(a, func() { require.NoError(b, a.expire(b.Context())) })
 	expired := time.Now()
 	require.NoError(b, a.publish(b.Context()))
 	require.Len(b, a.owner.head.Load().objects, largeObjects-12)
@@ -165,7 +165,30 @@ func BenchmarkLargeCatalog(b *testing.B) {
 	b.ReportMetric(float64((journal.size+a.catalog.pages.fileBytes)>>20), "disk-MiB")
 	b.ReportMetric(started.Sub(began).Seconds(), "start-s")
 	b.ReportMetric(expired.Sub(started).Seconds(), "expiry-s")
+	b.ReportMetric(stall.Seconds()/expired.Sub(started).Seconds(), "stall/expiry")
 	require.Less(b, memory.Sys-memory.HeapReleased, uint64(limitBytes))
+}
+
+// longestLookupDuring returns how long a pull of a live queue waits for the catalog at most while work runs.
+func longestLookupDuring(a *Archive, work func()) time.Duration {
+	done, result := make(chan struct{}), make(chan time.Duration, 1)
+	go func() {
+		var longest time.Duration
+		for {
+			select {
+			case <-done:
+				result <- longest
+				return
+			case <-time.After(100 * time.Microsecond):
+				began := time.Now()
+				a.catalog.has(largeLog{}.Queue("Orders", 0))
+				longest = max(longest, time.Since(began))
+			}
+		}
+	}()
+	work()
+	close(done)
+	return <-result
 }
 
 var largeDir = flag.String("archive.dir", "", "the directory into which BenchmarkWriteLargeArchive writes 2 GB")
