@@ -114,6 +114,7 @@ func position(ordered []*object, phyOffset int64) int {
 func (c *catalog) add(name objectName, size int64, summary *index) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	delete(c.expected, name) // loadCatalog keeps removed objects until its end, so a known one can be expected again
 	if o := c.objects[name]; o != nil {
 		o.missing, o.damaged = false, false
 		return false
@@ -124,7 +125,6 @@ func (c *catalog) add(name objectName, size int64, summary *index) bool {
 	}
 	c.objects[name], c.bytes = o, c.bytes+size
 	c.pages.register(o)
-	delete(c.expected, name)
 	c.version++
 	c.ordered = slices.Insert(c.ordered, c.position(name.lastPhy), o)
 	for i := range summary.blocks {

@@ -45,6 +45,12 @@ func TestSlaveCopiesWhatItHasDeletedOnlyIfRetentionNeedsItAgain(t *testing.T) {
 		}
 		require.NoError(t, slave.catchUp(t.Context()))
 		requireGoldenMessages(t, slave)
+
+		promoted := startReplica(t, slave.fs, "slave", nil, nil)
+		rec, err := promoted.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst-1)
+		require.NoError(t, err, "a consumer can pass a gap")
+		require.Nil(t, rec)
+		requireGoldenMessages(t, promoted)
 	}
 }
 
