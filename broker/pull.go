@@ -490,10 +490,10 @@ func (b *Broker) suggestedBrokerID(cfg *Config, group *protocol.GroupConfig, las
 	switch {
 	case !cfg.SlaveReadEnable:
 		return 0
-	case b.store.InMemory(lastPhyOffset):
-		return group.BrokerID
 	case lastPhyOffset < b.store.Marks().Min && b.replication.AcceptsWrites(): // a slave may still be copying the archive
 		return 0
+	case b.store.InMemory(lastPhyOffset):
+		return group.BrokerID
 	}
 	return group.WhichBrokerWhenConsumeSlowly
 }

@@ -301,3 +301,18 @@ func TestAMasterDoesNotSendAConsumerOfArchivedMessagesToItsSlave(t *testing.T) {
 		require.Equal(t, "0", suggested())
 	})
 }
+
+func TestAMasterServesArchivedMessagesOfAGroupThatPrefersItsSlave(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, func(c *Config) {
+			shortRetention(c)
+			c.ArchiveReservedTime, c.SlaveReadEnable = 1000, true
+		})
+		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G","brokerId":1}`)
+		p.requestExpiry()
+		time.Sleep(time.Minute)
+		require.Positive(t, p.master.store.Marks().Min)
+		id, _ := p.mustCall(protocol.PullMessage, firstPullFields("T"), "").Field("suggestWhichBrokerId")
+		require.Equal(t, "0", id)
+	})
+}
