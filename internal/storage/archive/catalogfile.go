@@ -270,10 +270,12 @@ func (a *Archive) logSaveError(err error) {
 func (a *Archive) forget(objects []*object) {
 	a.catalog.remove(objects)
 	var entries []entry
+	var names []objectName
 	for _, o := range objects {
 		a.listing.removed[o.name] = true
-		entries = append(entries, entry{kind: entryRemoved, name: o.name})
+		entries, names = append(entries, entry{kind: entryRemoved, name: o.name}), append(names, o.name)
 	}
+	a.dropCovered(names)
 	a.save(entries...)
 }
 

@@ -30,8 +30,14 @@ func (a *Archive) hasCopiedAll(master *peer) bool {
 }
 
 func (a *Archive) catchUpIsDue(master *peer) bool {
-	elapsed := a.deps.Clock.Since(a.replica.compared.at)
-	return !a.hasCopiedAll(master) || elapsed >= fullListInterval || (elapsed >= listInterval && !master.Shared && len(a.catalog.faulty()) > 0)
+	c := &a.replica.compared
+	return !a.hasCopiedAll(master) || !c.finished || (a.deps.Clock.Since(c.at) >= listInterval && !master.Shared && len(a.catalog.faulty()) > 0)
+}
+
+// masterLacks reports whether err concerns one of the master's objects, so that this slave goes on with the others. A new slave
+// stops at a read error instead, which may be temporary, and stays out of sync.
+func (a *Archive) masterLacks(err error) bool {
+	return isObjectFault(err) || (errors.Is(err, errMasterCannotRead) && a.identity.get().Complete)
 }
 
 func (a *Archive) catchUp(ctx context.Context) error {
@@ -72,7 +78,7 @@ func (a *Archive) catchUp(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the Broker is stopping
-		case isObjectFault(err): // the master lacks it too
+		case a.masterLacks(err):
 			allCopied = false
 		case err != nil:
 			return a.interruptCopy(ctx, fmt.Errorf("failed to copy %s from the master: %w", name, err))

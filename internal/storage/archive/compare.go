@@ -22,12 +22,17 @@ type comparison struct {
 	at            time.Time // of the last comparison of all objects; zero before the first
 	to            int64     // the master's objects before this commit log offset have been compared, and it can write no more
 
-	// unneeded are the master's objects whose messages are in other objects of this slave, or are no longer retained. It is cleared
-	// hourly, because settings and consumer offsets change.
-	unneeded  map[objectName]bool
-	clearedAt time.Time
-	finished  bool    // all objects have been compared since clearedAt
-	damaged   nameSet // this slave's faulty objects, on which unneeded does not rely
+	// covered are the objects whose messages are in other objects of this slave. A name determines an object's bytes, so an entry
+	// outlasts the master, and is valid until this slave loses an object of that commit log file.
+	covered map[objectName]bool
+	damaged nameSet // this slave's faulty objects, on which covered does not rely
+
+	// unretained are the objects whose messages retention no longer needs. It is cleared when a setting changes, and hourly,
+	// because consumer offsets change too.
+	unretained map[objectName]bool
+	clearedAt  time.Time
+	policy     string // Deps.PolicyVersion at clearedAt
+	finished   bool   // all objects have been compared since clearedAt
 }
 
 // comparesWith reports whether this slave can lack messages that master has archived. master may be nil.
@@ -49,21 +54,40 @@ func (p *peer) objectsBetween(ctx context.Context, from, to int64) (names nameSe
 	return names, sizes, nil
 }
 
-// updateComparison drops the results that are outdated, or that a new master or a damaged object has made invalid.
+// updateComparison drops the results that are outdated, or that a new master, a changed setting or a damaged object has made invalid.
 func (a *Archive) updateComparison(master *peer) {
 	c := &a.replica.compared
-	if c.masterStarted != master.Started {
-		*c = comparison{masterStarted: master.Started}
+	if c.covered == nil {
+		c.covered = map[objectName]bool{}
 	}
 	damaged := slices.DeleteFunc(a.catalog.faulty(), func(name objectName) bool { return a.catalog.expected[name] })
-	outdated := c.finished && a.deps.Clock.Since(c.clearedAt) >= fullListInterval
-	if c.unneeded == nil || outdated || len(damaged.without(c.damaged)) > 0 {
-		c.unneeded, c.clearedAt, c.finished = map[objectName]bool{}, a.deps.Clock.Now(), false
+	a.dropCovered(damaged.without(c.damaged))
+	if c.masterStarted != master.Started {
+		*c = comparison{masterStarted: master.Started, covered: c.covered}
 	}
 	c.damaged = damaged
+
+	age, policy := a.deps.Clock.Since(c.clearedAt), a.deps.PolicyVersion()
+	outdated := age >= fullListInterval || (age >= listInterval && policy != c.policy)
+	if c.unretained == nil || (c.finished && outdated) {
+		c.unretained, c.clearedAt, c.policy, c.finished = map[objectName]bool{}, a.deps.Clock.Now(), policy, false
+	}
 }
 
-// faultyBeforeComparison omits the objects whose damage a read has found since updateComparison, because unneeded may rely on them.
+// dropCovered drops the results that may rely on objects which this slave has lost.
+func (a *Archive) dropCovered(lost []objectName) {
+	covered := a.replica.compared.covered
+	if len(lost) == 0 || len(covered) == 0 {
+		return
+	}
+	files, fileBytes := map[int64]bool{}, a.log.Bounds().FileBytes
+	for _, name := range lost {
+		files[name.lastPhy/fileBytes] = true
+	}
+	maps.DeleteFunc(covered, func(name objectName, _ bool) bool { return files[name.lastPhy/fileBytes] })
+}
+
+// faultyBeforeComparison omits the objects whose damage a read has found since updateComparison, because covered may rely on them.
 func (a *Archive) faultyBeforeComparison() nameSet {
 	return slices.DeleteFunc(a.catalog.faulty(), func(name objectName) bool {
 		return !a.catalog.expected[name] && !a.replica.compared.damaged.has(name)
@@ -91,8 +115,9 @@ func (a *Archive) compareNewObjects(ctx context.Context, master *peer, bounds Bo
 }
 
 func (a *Archive) lacking(theirs nameSet) nameSet {
+	c := &a.replica.compared
 	return slices.DeleteFunc(slices.Clone(theirs), func(name objectName) bool {
-		return !a.catalog.expected[name] && (a.catalog.isHealthy(name) || a.replica.compared.unneeded[name])
+		return !a.catalog.expected[name] && (a.catalog.isHealthy(name) || c.covered[name] || c.unretained[name])
 	})
 }
 
@@ -116,7 +141,7 @@ func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSe
 		}
 		if !a.catalog.expected[name] {
 			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
-			if err != nil && !isObjectFault(err) {
+			if err != nil && !a.masterLacks(err) {
 				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
 			} else if !isNeeded && (err == nil || a.listing.removed[name]) { // the master may have just deleted it too
 				continue
@@ -141,10 +166,14 @@ func (a *Archive) needsCopy(ctx context.Context, master *peer, name objectName, 
 	if err != nil {
 		return false, err
 	}
-	if summary := x.summary(); a.catalog.covers(summary, fileBytes) || (!a.catalog.expected[name] && !a.wouldKeep(name, summary)) {
+	switch summary := x.summary(); {
+	case a.catalog.covers(summary, fileBytes):
 		a.markCovered(name)
-		a.replica.compared.unneeded[name] = true
-		return false, nil
+		a.replica.compared.covered[name] = true
+	case a.catalog.expected[name] || a.wouldKeep(name, summary):
+		return true, nil
+	default:
+		a.replica.compared.unretained[name] = true
 	}
-	return true, nil
+	return false, nil
 }

@@ -4,12 +4,16 @@ package archive
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
+
+	"rocketd/vfs"
 )
 
 func TestSlaveCopiesWhatItHasDeletedOnlyIfRetentionNeedsItAgain(t *testing.T) {
@@ -109,4 +113,74 @@ func TestSlaveReplacesAnObjectThatAReadFindsMissingDuringAComparison(t *testing.
 		slave.deps.Clock.(*clockwork.FakeClock).Advance(listInterval)
 	}
 	requireGoldenMessages(t, slave)
+}
+
+func TestSlaveCopiesWhatItHasDeletedAsSoonAsRetentionIsRestored(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	for _, comparesAfterDeletion := range []bool{true, false} {
+		master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), goldenDisk(t, catalog)
+		slave := startReplica(t, disk, "slave", nil, master)
+		policy, clock := Policy{ReserveHours: 1}, slave.deps.Clock.(*clockwork.FakeClock)
+		slave.deps.Policy = func(string) Policy { return policy }
+		slave.deps.PolicyVersion = func() string { return fmt.Sprint(policy) }
+		for i := 0; i < 3 && !slave.catalog.isEmpty(); i++ {
+			clock.Advance(deletionDelay)
+			require.NoError(t, slave.catchUp(t.Context()))
+			require.NoError(t, slave.expire(t.Context()))
+		}
+		if comparesAfterDeletion {
+			clock.Advance(fullListInterval)
+			require.NoError(t, slave.catchUp(t.Context()))
+		}
+		require.True(t, slave.catalog.isEmpty())
+
+		policy.ReserveHours = 8760
+		clock.Advance(listInterval)
+		require.NoError(t, slave.catchUp(t.Context()))
+		requireGoldenMessages(t, startReplica(t, disk, "slave", nil, nil))
+	}
+}
+
+// unreadableObjects fails every read, as a failing disk does.
+type unreadableObjects struct{ Objects }
+
+func (unreadableObjects) ReadAt(context.Context, string, []byte, int64) error { return syscall.EIO }
+
+func TestSlaveSkipsNothingIfItsMasterCannotReadAnObjectThatItLacks(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	for _, complete := range []bool{true, false} {
+		master, disk := startReplica(t, goldenDisk(t, catalog), "master", nil, nil), vfs.NewMem()
+		master.cfg.Times = Times{ReservedHours: 8760}
+		master.openIdentity()
+		require.NoError(t, disk.MkdirAll("/store"))
+		slave := startReplica(t, disk, "slave", nil, master)
+		require.NoError(t, slave.setComplete(complete))
+		master.objects = unreadableObjects{master.objects}
+		if err := slave.catchUp(t.Context()); complete {
+			require.NoError(t, err)
+			require.NoError(t, slave.CheckInSync(), "sends must not wait for the master's disk")
+		} else {
+			require.ErrorContains(t, err, "the master cannot read the object: input/output error")
+			require.Error(t, slave.CheckInSync())
+		}
+		promoted := openReplica(t, disk, "slave", nil, nil)
+		require.NoError(t, promoted.list(t.Context()))
+		_, err := promoted.RecordAt(goldenQueues[0].topic, goldenQueues[0].id, goldenFirst)
+		require.ErrorIs(t, err, ErrUnavailable)
+	}
+}
+
+func TestSlaveKeepsItsComparisonWhenItsMastersDiskFails(t *testing.T) {
+	_, catalog := golden(t, catalogFile)
+	master := startReplica(t, goldenDisk(t, catalog), "master", nil, nil)
+	addVariant(t, master, 1)
+	slave := startReplica(t, goldenDisk(t, catalog), "slave", nil, master)
+	require.NoError(t, slave.catchUp(t.Context()))
+
+	master.objects, master.started = unreadableObjects{master.objects}, master.started.Add(time.Hour)
+	require.NoError(t, slave.Follow(t.Context(), master.Serve))
+	slave.deps.Clock.(*clockwork.FakeClock).Advance(fullListInterval)
+	require.NoError(t, slave.catchUp(t.Context()))
+	require.Zero(t, slave.Report().Damaged)
+	require.Empty(t, slave.catalog.faulty(), "consumers would wait for these after a promotion")
 }

@@ -28,8 +28,15 @@ const (
 const (
 	requestState   = "state"
 	requestObjects = "objects" // those between the commit log offsets From and Offset, as sizes by name. 0 is the size of a missing one
-	requestRead    = "read"    // an empty response means that the object is missing or damaged
+	requestRead    = "read"    // the response begins with a read status
 	requestOffer   = "offer"   // the slave has uploaded an object from a file that the master no longer has
+)
+
+// The first byte of the response to requestRead.
+const (
+	readOK      = iota // the bytes follow
+	readMissing        // or damaged
+	readFailed         // the error of the master's directory follows
 )
 
 type peerRequest struct {
@@ -139,18 +146,25 @@ func (a *Archive) oldestObject() int64 {
 func (a *Archive) serveRead(ctx context.Context, name objectName, offset int64, bytes int) ([]byte, error) {
 	o, _ := a.catalog.get(name)
 	if o == nil {
-		return nil, nil
+		return []byte{readMissing}, nil
 	}
 	if offset < 0 || bytes <= 0 || bytes > maxReadBytes || offset > o.size-int64(bytes) {
 		return nil, fmt.Errorf("cannot read %d bytes at %d of %s", bytes, offset, name)
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, a.deps.Clock, requestTimeout)
 	defer cancel()
-	data := make([]byte, bytes)
-	if err := a.objects.ReadAt(ctx, name.String(), data, offset); !isObjectFault(err) {
-		return data, err
+	response := make([]byte, 1+bytes)
+	switch err := a.objects.ReadAt(ctx, name.String(), response[1:], offset); {
+	case err == nil:
+		response[0] = readOK
+		return response, nil
+	case isObjectFault(err):
+		return []byte{readMissing}, nil
+	case a.shared(): // an outage says nothing about the object
+		return nil, err
+	default:
+		return append([]byte{readFailed}, err.Error()...), nil
 	}
-	return nil, nil
 }
 
 func (p *peer) send(ctx context.Context, r peerRequest) ([]byte, error) {
@@ -169,18 +183,24 @@ func (p *peer) fetch(ctx context.Context, r peerRequest, into any) error {
 	return fastjson.Unmarshal(body, into)
 }
 
-// errMasterAway is the cause of a failed request to the master, which replication reports.
-var errMasterAway = errors.New("the request to the master has failed")
+var (
+	// errMasterAway is the cause of a failed request to the master, which replication reports.
+	errMasterAway       = errors.New("the request to the master has failed")
+	errMasterCannotRead = errors.New("the master cannot read the object")
+)
 
 func (p *peer) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
 	for part := range slices.Chunk(into, maxReadBytes) {
 		body, err := p.send(ctx, peerRequest{Kind: requestRead, Object: name, Offset: offset, Bytes: len(part)})
-		if err != nil {
+		switch {
+		case err != nil:
 			return fmt.Errorf("%w: %w", errMasterAway, err)
-		}
-		if copy(part, body) < len(part) {
+		case len(body) > 0 && body[0] == readFailed:
+			return fmt.Errorf("%w: %s", errMasterCannotRead, body[1:])
+		case len(body) != 1+len(part) || body[0] != readOK:
 			return fs.ErrNotExist
 		}
+		copy(part, body[1:])
 		offset += int64(len(part))
 	}
 	return nil

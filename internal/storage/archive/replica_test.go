@@ -27,12 +27,13 @@ func startReplica(t *testing.T, disk vfs.FS, addr string, bucket Objects, master
 func openReplica(t *testing.T, disk vfs.FS, addr string, bucket Objects, master *Archive) *Archive {
 	a := New(Config{Root: "/store", Dir: "/bucket", Bucket: bucket, Addr: addr, Explicit: true, CacheBytes: MinCacheBytes}, Deps{
 		Clock: clockwork.NewFakeClockAt(time.UnixMilli(goldenMs)), Log: zerolog.Nop(), Random: rand.New(rand.NewPCG(1, 1)).Int64,
-		Policy:       func(string) Policy { return Policy{} },
-		Consumed:     func(string) map[int32]int64 { return nil },
-		IsMaster:     func() bool { return master == nil },
-		CheckCurrent: func() error { return nil },
-		Tombstones:   func() map[string]int64 { return nil },
-		Metadata:     func(context.Context) (map[string][]byte, error) { return map[string][]byte{}, nil },
+		Policy:        func(string) Policy { return Policy{} },
+		PolicyVersion: func() string { return "" },
+		Consumed:      func(string) map[int32]int64 { return nil },
+		IsMaster:      func() bool { return master == nil },
+		CheckCurrent:  func() error { return nil },
+		Tombstones:    func() map[string]int64 { return nil },
+		Metadata:      func(context.Context) (map[string][]byte, error) { return map[string][]byte{}, nil },
 	})
 	t.Cleanup(a.cache.close)
 	a.Open(laterLog{}, disk)
