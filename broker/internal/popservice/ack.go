@@ -199,7 +199,8 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	s.watermark.changing.RLock()
 	defer s.watermark.changing.RUnlock()
 	original := receipt // a client that lost the response retries with the old receipt
-	receipt = s.inflight.Current(pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, h.Offset, original)
+	q := pop.Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
+	receipt = s.inflight.Current(q, h.Offset, original)
 	next := &pop.Checkpoint{
 		Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID, BrokerName: receipt.BrokerName, StartOffset: h.Offset, Diffs: []int32{0}, Count: 1,
 		PopTimeMs: s.nowMs(), InvisibleMs: h.InvisibleMs, Suspended: h.Suspend, LogEnd: s.store.Marks().Appended,
@@ -209,7 +210,7 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	}
 	result := &protocol.ChangeInvisibleResult{PopTimeMs: next.PopTimeMs, InvisibleMs: next.InvisibleMs, ReviveQueue: receipt.ReviveQueue}
 	_, isGroup := s.Groups.Get(h.ConsumerGroup)
-	done := isGroup && s.inflight.Done(&pop.Ack{ // already acknowledged? (LEDGER.md, pop-changed-after-ack)
+	done := isGroup && s.own.has(q, h.Offset) && s.inflight.Done(&pop.Ack{ // already acknowledged? (LEDGER.md, pop-changed-after-ack)
 		Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID, Offset: h.Offset, StartOffset: receipt.StartOffset, PopTimeMs: receipt.PopTimeMs,
 	})
 	if expiredMs := s.nowMs() - pop.GraceMs; done || receipt.PopTimeMs < expiredMs-s.clampInvisibleMs(receipt.InvisibleMs) {
@@ -225,6 +226,9 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 		return none, &protocol.Error{Code: protocol.SystemError, Remark: rpc.UnsetRemark}
 	}
 	s.inflight.NoteChange(original, next)
+	if isGroup {
+		s.own.noteChange(q, h.Offset)
+	}
 	s.Stats.CK(h.Topic, h.ConsumerGroup)
 	end, err := s.writeAck(&pop.Ack{Offset: h.Offset, Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, receipt)
 	if err != nil { // the message will be redelivered after both the old and the new invisible time

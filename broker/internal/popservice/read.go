@@ -319,7 +319,8 @@ func offsetIn(topic string, rec []byte) int64 {
 }
 
 func (t *request) writeCheckpoint(ck *pop.Checkpoint, next int64) error {
-	t.s.inflight.Track(max(t.popTimeMs, t.s.recoveredMs.Load()+1))
+	t.s.inflight.Track(t.popTimeMs)
+	t.s.own.notePop(pop.Queue{Topic: ck.Topic, Group: ck.Group, QueueID: ck.QueueID}, ck.StartOffset)
 	return t.s.writePop(ck, t.reviveQueue, next)
 }
 
@@ -415,7 +416,7 @@ func (t *request) offset(q pop.Queue) int64 {
 		// Clear the POP state after an offset reset. The new offset is already committed.
 		if _, reset := s.Offsets.TakeReset(q.Group, q.Topic, q.QueueID, offset); reset {
 			s.orders.Forget(q)
-			s.inflight.ForgetIf(func(had pop.Queue) bool { return had == q })
+			s.forgetPops(func(had pop.Queue) bool { return had == q })
 		}
 	}
 	if ok && offset >= 0 {

@@ -33,7 +33,6 @@ func (s *Service) logEnd() int64 { return s.store.Marks().Appended }
 // before it serves requests.
 func (s *Service) Recover() {
 	s.recoveredEnd = s.logEnd()
-	s.noteRecoveredTime()
 	s.initReviveOffsets()
 	s.recoverOffsets()
 }
@@ -42,32 +41,12 @@ func (s *Service) Recover() {
 // it must not pop their messages again.
 func (s *Service) Lead() {
 	// The in-flight counts are stale, because another Broker has served the consumer groups.
-	s.inflight.ForgetIf(func(pop.Queue) bool { return true })
-	s.noteRecoveredTime()
+	s.forgetPops(func(pop.Queue) bool { return true })
 	if err := s.store.AwaitFlush(context.Background(), s.logEnd()); err != nil { // saved offsets must not pass a checkpoint that can be lost
 		s.Log.Warn().Err(err).Msg("failed to flush the commit log; this acting master may repeat the master's last pops")
 		return
 	}
 	s.recoverOffsets()
-}
-
-// noteRecoveredTime keeps the pops of a predecessor whose clock was ahead from passing for this Broker's acknowledged ones.
-func (s *Service) noteRecoveredTime() {
-	latest := s.lastStoreMs(message.TimerTopic, 0)
-	for id := range s.ReviveQueues {
-		latest = max(latest, s.lastStoreMs(s.ReviveTopic, id))
-	}
-	s.recoveredMs.Store(latest)
-}
-
-// lastStoreMs returns the store time of a queue's last message, or 0.
-func (s *Service) lastStoreMs(topic string, queueID int32) int64 {
-	first, end, _ := s.store.QueueRangeWithUnconfirmed(topic, queueID)
-	if first >= end {
-		return 0
-	}
-	storeMs, _ := s.store.StoreTime(topic, queueID, end-1)
-	return storeMs
 }
 
 func (s *Service) recoverOffsets() {

@@ -169,12 +169,11 @@ type Service struct {
 	timer *delay.Timer // nil if the timer is disabled; all pops are then rejected
 	// recoveredEnd is the end of the commit log when this master started.
 	recoveredEnd int64
-	// recoveredMs is no earlier than the checkpoints that this Broker found when it began to serve pops. inflight lacks them.
-	recoveredMs atomic.Int64
-	firstPop    sync.Once
+	firstPop     sync.Once
 
 	queues          pop.Queues
 	inflight        pop.Flights
+	own             ownPops
 	unacked         unackedPops
 	watermark       reviveWatermark
 	changing        [64]sync.Mutex // by queue and offset: the retry of a stalled change of invisible time must replace it
@@ -265,10 +264,15 @@ func (s *Service) RecordsInTimer() int64 {
 func (s *Service) ForgetIf(deleted func(group, topic string) bool) {
 	gone := func(q pop.Queue) bool { return deleted(q.Group, q.Topic) }
 	s.orders.ForgetIf(gone)
-	s.inflight.ForgetIf(gone)
+	s.forgetPops(gone)
 	for _, tally := range []*metrics.Tally{&s.written, &s.read, &s.retries} {
 		tally.DeleteFunc(func(labels []string) bool { return deleted(labels[0], labels[1]) })
 	}
+}
+
+func (s *Service) forgetPops(gone func(pop.Queue) bool) {
+	s.inflight.ForgetIf(gone)
+	s.own.forgetIf(gone)
 }
 
 // RepairOrders drops the ordered POP state that no longer matches the group's offset or the queue.
