@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
 )
@@ -108,6 +109,27 @@ func TestABroadcastConsumerIsRewoundAfterASyncFlushSnapshotIsRestored(t *testing
 		require.NoError(t, p.master.stop())
 		p.master = p.run(snapshot, syncFlushing)
 		p.send("T", 3)
+		resp := joinBroadcast(t, p.master, "c").call(protocol.PullMessage, pullFields("T", 3, ""), "")
+		require.Equal(t, protocol.PullRetryImmediately, resp.Code)
+		require.EqualValues(t, 1, number(t, resp, "nextBeginOffset"))
+	})
+}
+
+// A restore leaves a store that was closed cleanly, although it lacks the newest messages.
+func TestABroadcastConsumerIsRewoundAfterARestore(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newLoneMaster(t, syncFlushing)
+		root := p.master.cfg.Load().StorePathRootDir
+		require.NoError(t, p.master.stop())
+		require.NoError(t, restoremark.Set(p.masterDisk, root))
+		require.NoError(t, restoremark.Clear(p.masterDisk, root))
+		for range 2 { // the consumer may return only after a restart
+			p.master = p.run(p.masterDisk, syncFlushing)
+			p.send("T", 3)
+			require.NoError(t, p.master.stop())
+			require.False(t, restoremark.IsRestored(p.masterDisk, root))
+		}
+		p.master = p.run(p.masterDisk, syncFlushing)
 		resp := joinBroadcast(t, p.master, "c").call(protocol.PullMessage, pullFields("T", 3, ""), "")
 		require.Equal(t, protocol.PullRetryImmediately, resp.Code)
 		require.EqualValues(t, 1, number(t, resp, "nextBeginOffset"))

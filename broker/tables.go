@@ -20,6 +20,7 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/meta"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -146,17 +147,19 @@ func (b *Broker) tableText(_ context.Context, c *remoting.Call, _ *protocol.Empt
 }
 
 // repairOffsets lowers consumer offsets and delay level offsets that are beyond the end of their queues. That happens
-// when the tail of the commit log was lost, files were deleted, or a promoted slave lacks messages that were consumed
-// on the master. New messages reuse the missing offsets and would otherwise be skipped, so the result is saved before
-// any send. A failure to save it is logged and returned.
+// when the tail of the commit log was lost, files were deleted, the store was restored, or a promoted slave lacks messages
+// that were consumed on the master. New messages reuse the missing offsets and would otherwise be skipped, so the result is saved
+// before any send. A failure to save it is logged and returned.
 func (b *Broker) repairOffsets() error {
 	writable := b.replication.AcceptsWrites()
 	promoted := writable && b.offsets.EndFollowing()
+	root := b.cfg.Load().StorePathRootDir
+	restored := writable && restoremark.IsRestored(b.deps.FS, root)
 	// With slave reads or an acting master, clients may hold offsets from a slave even if this store is empty.
 	if cfg := b.cfg.Load(); writable && !cfg.SlaveReadEnable && !cfg.EnableSlaveActingMaster {
 		b.positions.SetStoreEmpty(b.store.Marks().Appended == 0)
 	}
-	if promoted || !b.store.Continued() {
+	if promoted || restored || !b.store.Continued() {
 		ends := func(topic string, queueID int32) int64 {
 			_, end, _ := b.store.QueueRange(topic, queueID) // 0 if the queue does not exist
 			if topic == b.pops.ReviveTopic {
@@ -170,13 +173,13 @@ func (b *Broker) repairOffsets() error {
 		if promoted || !b.cfg.Load().SlaveReadEnable {
 			b.offsets.SendBack(ends)
 		}
-		if writable && (promoted || b.store.Crashed()) {
+		if failed := promoted || b.store.Crashed(); restored || (writable && failed) {
 			static := !b.replication.ConfirmsWrites()
 			b.positions.MessagesLost(b.store.Marks().Appended, static) // even with SYNC_FLUSH: a restored snapshot looks like a crash
-			if promoted || !b.store.Killed() {
+			if promoted || restored || !b.store.Killed() {
 				b.positions.NoteReuse(b.store.Marks().Appended)
 			}
-			if static {
+			if static && failed {
 				b.reportPossibleLoss(promoted)
 			}
 		}
@@ -191,6 +194,8 @@ func (b *Broker) repairOffsets() error {
 	err := b.saveRepairs()
 	if err != nil {
 		b.log.Error().Err(err).Msg("failed to save the consumer offsets and delay offsets after correcting them to match the queues; retrying")
+	} else if restored {
+		restoremark.ForgetRestore(b.deps.FS, root)
 	}
 	return err
 }
