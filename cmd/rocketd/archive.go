@@ -180,6 +180,7 @@ func (a brokerArchive) printRestored(out io.Writer, r restore.Report) {
 	}
 	fmt.Fprintln(out, "Not recovered: users and ACLs, lite topics, pending delayed and scheduled messages, open transactions")
 	fmt.Fprintln(out, "Not recovered: pending retries; reset a group to repeat them")
+	fmt.Fprintln(out, "Not verified: the messages, because only the objects' indexes were read; rocketd store check --s3 reads them all")
 	fmt.Fprintf(out, "Restored %s with %d messages and the offsets of %d groups.\n", a.cfg.StorePathRootDir, messages, r.Groups)
 }
 

@@ -61,7 +61,9 @@ func TestRestoreAfterLosingAllDisksAndDrillBesideTheCluster(t *testing.T) {
 	out := g.fromManual(g.homeOf(0), "rocketd archive restore -c broker.conf --take-over")
 	require.Contains(t, string(out), "with 800 messages and the offsets of 1 groups")
 	require.Regexp(t, `Warning: the owner \S+ last wrote .* remove archive.takeover`, string(out))
+	require.Contains(t, string(out), "Not verified: the messages")
 	t.Log(string(out))
+	require.Contains(t, string(g.fromManual(g.homeOf(0), "rocketd store check --s3 -c broker.conf ~/store")), "no damage found")
 	for _, m := range g.members {
 		require.NoError(t, m.Start())
 	}
@@ -131,7 +133,8 @@ func (g *group) fromManual(home, line string) []byte {
 	manual, err := os.ReadFile(filepath.Join(in.Root, "docs", "backup.md"))
 	require.NoError(g.t, err)
 	require.Contains(g.t, string(manual), line)
-	cmd := exec.Command(filepath.Join(in.Root, "build", "rocketd"), strings.Fields(strings.ReplaceAll(line, "orders", topic))[1:]...)
+	args := strings.Fields(strings.NewReplacer("orders", topic, "~", home).Replace(line))[1:]
+	cmd := exec.Command(filepath.Join(in.Root, "build", "rocketd"), args...)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Env, cmd.Stderr = home, []string{"HOME=" + home}, &stderr
 	out, err := cmd.Output()
