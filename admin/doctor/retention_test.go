@@ -46,6 +46,16 @@ func TestASlaveWithAnotherRetentionThanItsMasterIsReported(t *testing.T) {
 	}
 }
 
+func TestASlavesRetentionIsNotComparedWithAnotherSlaves(t *testing.T) {
+	replica := func(id int64, hours string) *Broker {
+		b := &Broker{canArchive: true, Config: map[string]string{"fileReservedTime": "72", "archiveReservedTime": hours}}
+		b.ID = id
+		return b
+	}
+	require.NotNil(t, slaveRetentionDiffers(replica(2, "100"), replica(0, "720")))
+	require.Nil(t, slaveRetentionDiffers(replica(2, "100"), replica(1, "720")), "a slave serves while the master is down")
+}
+
 func TestEachAttributeCanMakeRetentionDiffer(t *testing.T) {
 	ascending := []topicRetention{{expirySeconds: 60, reserveHours: 9000}, {}, {reserveHours: 365}, {reserveHours: 8760}, {compacted: true}}
 	master := func(r topicRetention) *Broker {
