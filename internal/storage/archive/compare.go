@@ -141,10 +141,13 @@ func (a *Archive) expectNeeded(ctx context.Context, master *peer, lacking nameSe
 		}
 		if !a.catalog.expected[name] {
 			isNeeded, err := a.needsCopy(ctx, master, name, sizes[name.String()], fileBytes)
-			if err != nil && !a.masterLacks(err) {
-				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
-			} else if !isNeeded && (err == nil || a.listing.removed[name]) { // the master may have just deleted it too
+			switch {
+			case err == nil && !isNeeded:
 				continue
+			case isObjectFault(err) && a.listing.removed[name]: // the master may have just deleted it too
+				continue
+			case err != nil && !a.masterLacks(err):
+				return nil, fmt.Errorf("failed to read the index of the master's %s: %w", name, err)
 			}
 		}
 		needed = append(needed, name)

@@ -135,8 +135,12 @@ func TestSlaveCopiesWhatItHasDeletedAsSoonAsRetentionIsRestored(t *testing.T) {
 		require.True(t, slave.catalog.isEmpty())
 
 		policy.ReserveHours = 8760
-		clock.Advance(listInterval)
-		require.NoError(t, slave.catchUp(t.Context()))
+		readable := master.objects
+		for _, master.objects = range []Objects{unreadableObjects{readable}, readable} { // a read error only delays the copy
+			clock.Advance(listInterval)
+			require.NoError(t, slave.catchUp(t.Context()))
+			require.False(t, slave.catalog.isEmpty())
+		}
 		requireGoldenMessages(t, startReplica(t, disk, "slave", nil, nil))
 	}
 }
