@@ -127,6 +127,7 @@ func TestSlaveCopiesWhatItHasDeletedAsSoonAsRetentionIsRestored(t *testing.T) {
 			clock.Advance(deletionDelay)
 			require.NoError(t, slave.catchUp(t.Context()))
 			require.NoError(t, slave.expire(t.Context()))
+			require.NoError(t, slave.publish(t.Context()))
 		}
 		if comparesAfterDeletion {
 			clock.Advance(fullListInterval)
