@@ -134,6 +134,24 @@ func (p *virtualPair) awaitSlaveRecords() {
 	testkit.Eventually(p.t, func() bool { return p.slave.store.Marks().Min > 0 }, "the slave has records")
 }
 
+func TestAnEmptySlaveRejectsTheLookupOfAMessage(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		const search = "topic=T queueId=0 timestamp=0"
+		p := newPairWithoutSlave(t)
+		p.rejected.Store(protocol.GetAllTopicConfig) // the slave does not connect
+		started := time.Now()
+		p.runSlave()
+		require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.SearchOffsetByTimestamp, search).Code)
+		require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.ViewMessageByID, "topic=T offset=0").Code)
+		require.Equal(t, protocol.Success, p.callSlave(protocol.GetMaxOffset, "topic=T queueId=0").Code)
+
+		p.rejected.Store(0)
+		p.awaitInSync(1)
+		require.Equal(t, protocol.Success, p.callSlave(protocol.SearchOffsetByTimestamp, search).Code)
+		require.Less(t, time.Since(started), time.Minute, "the rejection ends after a minute in any case")
+	})
+}
+
 func TestANewSlaveRejectsLookupsUntilItHasTheArchive(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newPairWithoutSlave(t)

@@ -55,10 +55,16 @@ func (b *Broker) handingOver() bool { return b.gate.HandingOver() }
 
 // checkRejoined rejects a lookup on a replica that has just started and is not in sync yet. Clients may still take it for the
 // master. If its disk was replaced, they would get offset 0 for any time, and consume the whole queue again.
-func checkRejoined(b *Broker) error {
+func checkRejoined(b *Broker) error { return rejectAfterStart(b, b.replication.MayLackMessages) }
+
+// checkNotEmptySlave extends checkRejoined for the lookup of a message. An empty slave of a fixed master does report its min and max
+// offsets, because scripts poll them.
+func checkNotEmptySlave(b *Broker) error { return rejectAfterStart(b, b.replication.IsEmptySlave) }
+
+func rejectAfterStart(b *Broker, lacksMessages func() bool) error {
 	const outdatedRoutesMs = 60_000
 	restarted := b.nowMs()-b.lifecycle.bootMs < outdatedRoutesMs && b.lifecycle.lastMaster.UnixMilli() <= 0
-	if restarted && b.replication.MayLackMessages() {
+	if restarted && lacksMessages() {
 		return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker has just started as a slave and is not in sync yet")
 	}
 	return nil

@@ -137,11 +137,17 @@ func (m *Manager) MayLackMessages() bool {
 		return false
 	}
 	if m.epoch == nil {
-		joinedLate := m.startOffset == 0 && m.store.Marks().Min > 0
-		return joinedLate && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
+		return m.isNewStaticSlave() && m.store.Marks().Min > 0
 	}
 	state, _, _ := m.epoch.voter.Look()
 	return !slices.Contains(state.InSync, m.epoch.self)
+}
+
+// IsEmptySlave reports whether this is a new slave of a static master that has yet to receive a record or the master's state.
+func (m *Manager) IsEmptySlave() bool { return m.isNewStaticSlave() && m.store.Marks().Appended == 0 }
+
+func (m *Manager) isNewStaticSlave() bool {
+	return m.slave != nil && m.epoch == nil && m.startOffset == 0 && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
 }
 
 // checkInSync queries the master, because this slave's own view may date from before its restart.
