@@ -33,7 +33,7 @@ var ours = map[string][]string{
 	"proxy/internal": {"access", "compat", "protocol", "remoting", "certs"},
 	"broker": {
 		"access", "compat", "protocol", "remoting", "certs", "store", "vfs", "table", "web", "limit", "link", "broker",
-		"internal/storage/archive", "internal/storage/restore",
+		"internal/storage/archive", "internal/storage/restore", "internal/storage/restoremark",
 	},
 	"broker/meta":     {"compat", "protocol", "remoting", "store", "vfs", "table"},
 	"broker/session":  {"compat", "protocol", "remoting", "store"},
