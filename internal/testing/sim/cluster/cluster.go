@@ -115,6 +115,7 @@ func (c *cluster) run() {
 	for _, v := range violations {
 		c.report(v)
 	}
+	c.checkRestores()
 	c.checkStores()
 }
 

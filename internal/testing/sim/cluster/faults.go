@@ -32,7 +32,7 @@ var injectors = map[plan.Kind]func(*fault){
 	plan.Elect: (*fault).elect, plan.ReplaceDisk: (*fault).replaceDisk, plan.RestoreDisk: (*fault).restoreDisk, plan.Promote: (*fault).promote,
 	plan.Backlog: (*fault).backlog, plan.Idle: (*fault).idleCluster, plan.IdleRebuild: (*fault).idleRebuild, plan.LoseHost: (*fault).loseHost,
 	plan.MinorityDown: (*fault).minorityDown, plan.ReplaceVoter: (*fault).replaceVoter, plan.RestartAll: (*fault).restartAll, plan.Drain: (*fault).drain,
-	plan.SlowSlave: (*fault).slowSlave, plan.PausingSlave: (*fault).pausingSlave,
+	plan.SlowSlave: (*fault).slowSlave, plan.PausingSlave: (*fault).pausingSlave, plan.RestoreGroup: (*fault).restoreGroup,
 
 	plan.BucketOutage: (*fault).bucketOutage, plan.UploadCrash: (*fault).uploadCrash,
 	plan.SecondCluster: (*fault).secondCluster, plan.RestoreDrill: (*fault).restoreDrill,

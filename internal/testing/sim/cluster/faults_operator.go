@@ -172,7 +172,7 @@ func (f *fault) idleDays() {
 	f.unlocked(func() { resume = f.clients.Pause() })
 	end := f.history.BeginFault(history.Fault{Effect: history.Idle, Host: "all"})
 	for _, g := range f.groups {
-		g.expiredTo = g.acknowledged.PhyOffset
+		g.expiredTo, g.restore = g.acknowledged.PhyOffset, nil
 	}
 	f.idle += retention + time.Hour + upTo(f.rand, 24*time.Hour)
 	f.setClocks()

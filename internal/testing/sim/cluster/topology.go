@@ -53,6 +53,8 @@ type group struct {
 	lacksObjects bool
 	// acknowledged is the message of the latest successful send.
 	acknowledged workload.Record
+	// restore is the latest restore of the whole group, until retention may have deleted its rewinds.
+	restore *workload.Restore
 }
 
 func (g *group) slaves() []*host {

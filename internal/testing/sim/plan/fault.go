@@ -61,6 +61,7 @@ const (
 const (
 	ReplaceDisk  Kind = "replace-disk"
 	RestoreDisk  Kind = "restore-disk"  // from an older copy
+	RestoreGroup Kind = "restore-group" // one voter from a backup, with a reset of the election; the others start empty
 	Promote      Kind = "promote"       // an operator swaps a master and its slave
 	Backlog      Kind = "backlog"       // a replica is down for long, and becomes master as soon as it can
 	Idle         Kind = "idle"          // days pass without sends, and retention deletes the commit log
@@ -75,7 +76,7 @@ const (
 )
 
 var exclusiveKinds = []Kind{ReplaceDisk, RestoreDisk, Promote, Backlog, Idle, IdleRebuild, MinorityDown, ReplaceVoter, RestartAll, Drain,
-	SlowSlave, PausingSlave, LoseHost}
+	SlowSlave, PausingSlave, LoseHost, RestoreGroup}
 
 // Kinds are all kinds.
 var Kinds = append([]Kind{Kill, Stop, PowerLoss, CrashAll, CrashAtWrite, CrashLoop, StallCrash, SaveCrash, LagCrash, FailoverLoop, RejoinCut,
@@ -104,6 +105,8 @@ func (k Kind) appliesTo(p Plan) bool {
 		return p.Mode == history.Elected || p.Mode == history.Controller && p.Controllers > 2
 	case LoseHost, SlowSlave, PausingSlave:
 		return p.Mode.FailsOver() && p.Replicas > 2
+	case RestoreGroup:
+		return p.Mode == history.Elected && p.Replicas > 2 && !p.HasArchive()
 	case Drain:
 		return p.canDrain()
 	case ClockStep:

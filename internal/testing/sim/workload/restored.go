@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Broadcasting consumers after the restore of a replica group, whose new messages reuse the offsets of lost ones.
+
+package workload
+
+import (
+	"fmt"
+
+	"rocketd/internal/testing/sim/history"
+	"rocketd/protocol"
+)
+
+// reusedOffsets is the number of messages that the group has lost, and stores again after the restore.
+const reusedOffsets = 3
+
+// Restore has two consumers of the probe queue. One has read the lost messages, and stays away until Check. The other has not,
+// and reads the new ones at once.
+type Restore struct {
+	client        *client
+	queue         history.Queue
+	late, current puller
+	firstNew      int64
+}
+
+// AfterRestore sends the first messages to the probe queue of a restored master.
+func (c *Clients) AfterRestore(broker, master string) (*Restore, error) {
+	r := &Restore{client: c.operator, queue: history.Queue{Broker: broker, Topic: probeTopic},
+		late: puller{group: "restore-late", broadcast: true}, current: puller{group: "restore-current", broadcast: true}}
+	for i := range reusedOffsets {
+		sent := r.client.sendProbe(master, 1)
+		if !sent.ok() {
+			return nil, sent.err()
+		}
+		if i == 0 {
+			r.firstNew = sent.number("queueOffset")
+		}
+	}
+	return r, r.pull(master, &r.current, r.firstNew).err()
+}
+
+// Check fails unless the master rewinds the late consumer, and only that one.
+func (r *Restore) Check(master string) error {
+	stored := r.firstNew + reusedOffsets
+	if late := r.pull(master, &r.late, stored); late.Code != protocol.PullRetryImmediately || late.number("nextBeginOffset") > r.firstNew {
+		return fmt.Errorf("a consumer at offset %d skips the new messages from offset %d: %v", stored, r.firstNew, late)
+	}
+	if current := r.pull(master, &r.current, stored); current.number("nextBeginOffset") < stored {
+		return fmt.Errorf("a consumer at offset %d repeats the new messages: %v", stored, current)
+	}
+	return nil
+}
+
+func (r *Restore) pull(master string, p *puller, offset int64) response {
+	heartbeat := protocol.Heartbeat{ClientID: r.client.name, ConsumerDataSet: []protocol.ConsumerData{{
+		GroupName: p.group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting,
+		SubscriptionDataSet: []protocol.SubscriptionData{p.subscription(probeTopic)},
+	}}}
+	for _, req := range []*protocol.Command{groupRequest(p.group, manyRetries, nil), jsonRequest(protocol.HeartBeat, heartbeat)} {
+		if resp := r.client.retry(func() response { return r.client.call(master, req) }); !resp.ok() {
+			return resp
+		}
+	}
+	return r.client.call(master, p.request(r.queue, offset, 0))
+}
