@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/storage/restoremark"
+	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
 )
@@ -116,6 +117,18 @@ func TestABroadcastConsumerIsRewoundAfterASyncFlushSnapshotIsRestored(t *testing
 }
 
 // A restore leaves a store that was closed cleanly, although it lacks the newest messages.
+func TestARestoredSlaveIsNoLongerMarkedOnceItFollowsItsMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		root := p.slave.cfg.Load().StorePathRootDir
+		require.NoError(t, p.slave.stop())
+		require.NoError(t, restoremark.Set(p.slaveDisk, root))
+		require.NoError(t, restoremark.Clear(p.slaveDisk, root))
+		p.runSlave()
+		testkit.Eventually(t, func() bool { return !restoremark.IsRestored(p.slaveDisk, root) }, "a later election is no restore")
+	})
+}
+
 func TestABroadcastConsumerIsRewoundAfterARestore(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newLoneMaster(t, syncFlushing)

@@ -9,12 +9,14 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"rocketd/broker/delay"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/unfinished"
 	"rocketd/internal/model/deletion"
+	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol/message"
 	"rocketd/store"
 )
@@ -64,8 +66,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
 		{Name: "subscriptions", Recover: b.subscriptions.TakeOver,
 			Leases: &replication.Leases{Snapshot: b.subscriptions.Snapshot, Apply: b.subscriptions.Apply, Durable: true}},
-		{Name: "rewinds", Save: b.positions.LossTable().Save,
-			Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: b.positions.FollowLosses, OwnFile: true, BeforeLog: true}},
+		b.rewindsFeature(cfg),
 		{Name: "archive", Recover: b.archive.Lead, Save: b.archive.Save,
 			State: &replication.State{InUse: b.archive.InUse, Serve: b.archive.Serve, Follow: b.archive.Follow, FollowConfig: b.followArchiveTimes,
 				LacksData: b.archive.AwaitsObjects, CheckInSync: b.archive.CheckInSync}},
@@ -143,6 +144,21 @@ func (b *Broker) orderedPopFeature() replication.Feature {
 		f.Service = replication.Service{Master: b.pops.RunOrdered, Acting: b.pops.RunOrdered, Local: true}
 	}
 	return f
+}
+
+func (b *Broker) rewindsFeature(cfg *Config) replication.Feature {
+	// A restored slave gets the lost messages, or their rewinds, from its master.
+	forgetRestore := sync.OnceFunc(func() { restoremark.ForgetRestore(b.deps.FS, cfg.StorePathRootDir) })
+	follow := func(snapshot []byte, shiftMs int64) error {
+		if !b.replication.AcceptsWrites() {
+			forgetRestore()
+		}
+		return b.positions.FollowLosses(snapshot, shiftMs)
+	}
+	return replication.Feature{
+		Name: "rewinds", Save: b.positions.LossTable().Save,
+		Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: follow, OwnFile: true, BeforeLog: true},
+	}
 }
 
 // transactionFeature has its progress in the consumer offsets.

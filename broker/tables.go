@@ -116,6 +116,11 @@ func (b *Broker) loadTables(ctx context.Context) error {
 	if b.replication.MayFollowMaster() || b.store.UsedByJava() {
 		b.positions.ForgetLosses(!b.replication.AcceptsWrites() && !b.store.UsedByJava())
 	}
+	if b.replication.ReplicaID() == 0 || b.store.UsedByJava() {
+		b.positions.ForgetRestores()
+	} else if b.replication.AcceptsWrites() {
+		b.positions.TakeOverRestores()
+	}
 	b.copyOffsetsForDowngrade()
 	b.onLightQueuesDeleted(b.store.ReplayedLightDeletions())
 	if err := b.replication.RestoreMetadata(ctx); err != nil {
@@ -178,6 +183,9 @@ func (b *Broker) repairOffsets() error {
 			b.positions.MessagesLost(b.store.Marks().Appended, static) // even with SYNC_FLUSH: a restored snapshot looks like a crash
 			if promoted || restored || !b.store.Killed() {
 				b.positions.NoteReuse(b.store.Marks().Appended)
+			}
+			if restored && !static {
+				b.positions.NoteRestore()
 			}
 			if static && failed {
 				b.reportPossibleLoss(promoted)

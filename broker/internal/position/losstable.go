@@ -39,7 +39,8 @@ type lossFile struct {
 
 	ReusedFrom *int64 `json:"reusedFrom,omitempty"`
 
-	OfMaster bool `json:"ofMaster,omitempty"` // this is a slave's copy
+	OfMaster bool `json:"ofMaster,omitempty"` // this is a static slave's copy
+	Elected  bool `json:"elected,omitempty"`  // see lossrestore.go
 }
 
 type lossReader struct {
@@ -72,6 +73,9 @@ type loss struct {
 
 	ofMaster lossFile // on a slave; see lossfollow.go
 	onSlave  slaveReaders
+
+	restoredAt  int      // on an elected master, count after the latest restore, or 0; see lossrestore.go
+	restoreCopy lossFile // on its slaves
 }
 
 func newLoss(f *table.File) *loss {
@@ -86,7 +90,7 @@ func newLoss(f *table.File) *loss {
 func (t *Tracker) LossTable() *table.Kept { return t.loss.Kept }
 
 // MessagesLost records that the commit log may have lost messages beyond logEnd. An elected master passes
-// persistent=false: it has all messages that consumers have seen, except after an unclean election.
+// persistent=false: it has all messages that consumers have seen, except after an unclean election or a restore.
 func (t *Tracker) MessagesLost(logEnd int64, persistent bool) {
 	l := t.loss
 	l.mu.Lock()
@@ -133,21 +137,23 @@ func (t *Tracker) ForgetLosses(keepCopy bool) {
 	}
 }
 
-// reset forgets all losses. Like changed and isFull, it requires mu.
+// reset forgets all losses. Like changed, isSaved and isFull, it requires mu.
 func (l *loss) reset() {
 	l.changed()
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
-	l.reusedFrom = nil
+	l.reusedFrom, l.restoredAt = nil, 0
 	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
 
 func (l *loss) changed() {
-	if l.persistent.Load() {
+	if l.isSaved() {
 		l.Changed()
 	}
 }
+
+func (l *loss) isSaved() bool { return l.persistent.Load() || l.restoredAt > 0 }
 
 func (l *loss) isFull(r queueReader) bool {
 	if strings.HasPrefix(r.topic, message.LMQPrefix) {
@@ -176,6 +182,7 @@ func (l *loss) expire(logStart int64, uptime time.Duration) {
 	for len(l.logEnds) > 0 && l.logEnds[0] < logStart {
 		l.logEnds = l.logEnds[1:]
 	}
+	l.expireRestores()
 	if l.active() && len(l.logEnds) == 0 && logStart > 0 {
 		if l.emptyStore.Store(false); !l.hasReplays() { // a quiet queue may not have reused all lost offsets yet
 			l.reset()
@@ -217,9 +224,9 @@ func (l *loss) accept(r queueReader) {
 
 func (l *loss) saveIfSmall() {
 	l.mu.Lock()
-	small := len(l.seen) <= maxPromptReaders
+	prompt := len(l.seen) <= maxPromptReaders && l.isSaved()
 	l.mu.Unlock()
-	if small && l.persistent.Load() {
+	if prompt {
 		_ = l.Save() // the periodic save retries, and logs the error
 	}
 }
@@ -268,10 +275,20 @@ func (l *loss) read(text []byte) error {
 	if err := fastjson.Unmarshal(text, &content); err != nil || len(content.LogEnds)+len(content.Readers) == 0 {
 		return err
 	}
-	l.count, l.logEnds, l.recent, l.reusedFrom = content.Count, content.LogEnds, content.Recent, content.ReusedFrom
+	if content.Elected {
+		l.restoreCopy = content
+		return nil
+	}
 	if content.OfMaster {
 		l.setMasterCopy(content)
 	}
+	l.load(content)
+	l.persistent.Store(true)
+	return nil
+}
+
+func (l *loss) load(content lossFile) {
+	l.count, l.logEnds, l.recent, l.reusedFrom = content.Count, content.LogEnds, content.Recent, content.ReusedFrom
 	for _, r := range content.Readers {
 		key := queueReader{r.Reader, r.Topic, r.QueueID}
 		if l.seen[key] = r.Seen; len(r.Replay) == 2 {
@@ -279,25 +296,32 @@ func (l *loss) read(text []byte) error {
 		}
 	}
 	l.lostTail.Store(true)
-	l.persistent.Store(true)
-	return nil
 }
 
 func (l *loss) content() lossFile {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	content := l.ofMaster
-	if l.persistent.Load() {
-		content = lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent, ReusedFrom: l.reusedFrom}
-		for r, seen := range l.seen {
-			entry := lossReader{Reader: r.reader, Topic: r.topic, QueueID: r.queueID, Seen: seen}
-			if p := l.replays[r.group()][r.reader]; p != nil && p.from < p.to {
-				entry.Replay = []int64{p.from, p.to}
-			}
-			content.Readers = append(content.Readers, entry)
-		}
+	switch {
+	case l.persistent.Load():
+		return lossFile{Count: l.count, LogEnds: slices.Clone(l.logEnds), Recent: l.recent, ReusedFrom: l.reusedFrom, Readers: l.readers()}
+	case l.restoredAt > 0:
+		return l.restoreContent()
+	case l.restoreCopy.Elected:
+		return l.restoreCopy
 	}
-	return content
+	return l.ofMaster
+}
+
+// readers requires mu.
+func (l *loss) readers() (all []lossReader) {
+	for r, seen := range l.seen {
+		entry := lossReader{Reader: r.reader, Topic: r.topic, QueueID: r.queueID, Seen: seen}
+		if p := l.replays[r.group()][r.reader]; p != nil && p.from < p.to {
+			entry.Replay = []int64{p.from, p.to}
+		}
+		all = append(all, entry)
+	}
+	return all
 }
 
 func (l *loss) print(w *bufio.Writer) error {

@@ -129,7 +129,7 @@ func (l *loss) endReplay(r queueReader) {
 // group that may need a rewind. group is nil if it has no members, and may then be such a group.
 func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *session.GroupInfo, h *protocol.PullHeader) bool {
 	l := t.loss
-	if !l.persistent.Load() || isProxiedBroadcast(h) {
+	if !l.lostTail.Load() || isProxiedBroadcast(h) {
 		return false
 	}
 	mayBeUnidentified := group == nil || (group.MessageModel() == protocol.Broadcasting && group.ClientID(peerID) == "")
@@ -138,10 +138,13 @@ func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *session.GroupInfo, h *pr
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.isSaved() {
+		return false
+	}
 	for _, p := range l.replays[queueReader{h.ConsumerGroup, h.Topic, h.QueueID}] {
 		if p.covers(h.QueueOffset) {
 			return true
 		}
 	}
-	return l.recent
+	return l.recent && l.persistent.Load()
 }
