@@ -109,7 +109,7 @@ const noRecord = "can not find message by the offset, "
 func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.Empty, error) {
 	rec, err := b.store.VerifiedRecord(h.PhyOffset)
 	if errors.Is(err, store.ErrNotFound) || err == nil && b.hasExpired(rec) {
-		return nil, cmp.Or(checkRejoined(b), checkNotEmptySlave(b), b.missingMessage(c.Request(), noRecord, h.PhyOffset))
+		return nil, cmp.Or(checkRejoined(b, c), b.missingMessage(c.Request(), noRecord, h.PhyOffset))
 	}
 	if err != nil {
 		return nil, b.readError(err)
@@ -122,7 +122,7 @@ func (b *Broker) searchOffset(_ context.Context, c *remoting.Call, h *protocol.S
 	if err := b.static.Translate(h.Topic, h.Logical, &h.QueueID); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(b.checkLiteTopicField(h.Topic, h.LiteTopic), checkNotEmptySlave(b)); err != nil {
+	if err := b.checkLiteTopicField(h.Topic, h.LiteTopic); err != nil {
 		return nil, err
 	}
 	b.positions.OffsetQueried(c.PeerID(), h.Topic, h.QueueID)

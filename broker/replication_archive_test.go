@@ -3,6 +3,7 @@
 package broker
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -148,6 +149,35 @@ func TestAnEmptySlaveRejectsTheLookupOfAMessage(t *testing.T) {
 		p.rejected.Store(0)
 		p.awaitInSync(1)
 		require.Equal(t, protocol.Success, p.callSlave(protocol.SearchOffsetByTimestamp, search).Code)
+		require.Less(t, time.Since(started), time.Minute, "the rejection ends after a minute in any case")
+	})
+}
+
+func TestANewSlaveRejectsASearchUntilItHasCaughtUp(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		require.NoError(t, p.slave.stop())
+		const messages = 40
+		for range messages {
+			p.mustCall(protocol.SendMessage, sendFields("T", ""), strings.Repeat("m", 10_000))
+		}
+		p.slaveDisk = vfs.NewMem()
+		p.slaveDisk.SetFault(func(op vfs.Op) error {
+			if op.Kind == "write" && strings.Contains(op.Name, "/commitlog/") && op.Off+op.N > 100_000 {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		started := time.Now()
+		p.runSlave()
+		testkit.Eventually(t, func() bool { return p.slave.store.Marks().Appended > 0 }, "the slave has records")
+		search := fmt.Sprint("topic=T queueId=0 timestamp=", time.Now().UnixMilli()+1000)
+		require.Equal(t, protocol.SystemBusy, p.callSlave(protocol.SearchOffsetByTimestamp, search).Code)
+		require.Less(t, number(t, p.callSlave(protocol.GetMaxOffset, "topic=T queueId=0"), "offset"), int64(messages))
+
+		p.slaveDisk.SetFault(nil)
+		testkit.Eventually(t, func() bool { return p.callSlave(protocol.SearchOffsetByTimestamp, search).Code == protocol.Success }, "the slave has caught up")
+		require.EqualValues(t, messages, number(t, p.callSlave(protocol.SearchOffsetByTimestamp, search), "offset"))
 		require.Less(t, time.Since(started), time.Minute, "the rejection ends after a minute in any case")
 	})
 }

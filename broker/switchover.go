@@ -55,16 +55,10 @@ func (b *Broker) handingOver() bool { return b.gate.HandingOver() }
 
 // checkRejoined rejects a lookup on a replica that has just started and is not in sync yet. Clients may still take it for the
 // master. If its disk was replaced, they would get offset 0 for any time, and consume the whole queue again.
-func checkRejoined(b *Broker) error { return rejectAfterStart(b, b.replication.MayLackMessages) }
-
-// checkNotEmptySlave extends checkRejoined for the lookup of a message. An empty slave of a fixed master does report its min and max
-// offsets, because scripts poll them.
-func checkNotEmptySlave(b *Broker) error { return rejectAfterStart(b, b.replication.IsEmptySlave) }
-
-func rejectAfterStart(b *Broker, lacksMessages func() bool) error {
+func checkRejoined(b *Broker, c *remoting.Call) error {
 	const outdatedRoutesMs = 60_000
 	restarted := b.nowMs()-b.lifecycle.bootMs < outdatedRoutesMs && b.lifecycle.lastMaster.UnixMilli() <= 0
-	if restarted && lacksMessages() {
+	if restarted && b.replication.MayLackMessages(c.Request().Code) {
 		return failure.NotServed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker has just started as a slave and is not in sync yet")
 	}
 	return nil
@@ -73,7 +67,7 @@ func rejectAfterStart(b *Broker, lacksMessages func() bool) error {
 // offsetLookup wraps the handler of a request for an offset of a queue.
 func offsetLookup[Req, Resp any](b *Broker, handle remoting.Handler[Req, Resp]) remoting.Handler[Req, Resp] {
 	return forThisBroker(b, func(ctx context.Context, c *remoting.Call, req *Req) (*Resp, error) {
-		if err := cmp.Or(checkRejoined(b), b.replication.CheckConfirmOffset()); err != nil {
+		if err := cmp.Or(checkRejoined(b, c), b.replication.CheckConfirmOffset()); err != nil {
 			return nil, err
 		}
 		return handle(ctx, c, req)

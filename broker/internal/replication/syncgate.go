@@ -130,24 +130,20 @@ func (m *Manager) checkInSync(ctx context.Context) error {
 	return nil
 }
 
-// MayLackMessages reports whether this is a slave outside the sync state set of an elected master, or a new slave of a static
-// master that has yet to learn what precedes its commit log, such as archived messages.
-func (m *Manager) MayLackMessages() bool {
+// MayLackMessages reports whether a lookup with this request code may miss messages: on a slave outside the sync state set of an
+// elected master, or on a new slave of a static master that has yet to catch up. If the latter's commit log starts at 0, it
+// does report its offsets, because scripts poll them.
+func (m *Manager) MayLackMessages(code int32) bool {
 	if m.slave == nil {
 		return false
 	}
 	if m.epoch == nil {
-		return m.isNewStaticSlave() && m.store.Marks().Min > 0
+		isNew := m.startOffset == 0 && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
+		findsMessage := code == protocol.SearchOffsetByTimestamp || code == protocol.ViewMessageByID
+		return isNew && (findsMessage || m.store.Marks().Min > 0)
 	}
 	state, _, _ := m.epoch.voter.Look()
 	return !slices.Contains(state.InSync, m.epoch.self)
-}
-
-// IsEmptySlave reports whether this is a new slave of a static master that has yet to receive a record or the master's state.
-func (m *Manager) IsEmptySlave() bool { return m.isNewStaticSlave() && m.store.Marks().Appended == 0 }
-
-func (m *Manager) isNewStaticSlave() bool {
-	return m.slave != nil && m.epoch == nil && m.startOffset == 0 && !m.slave.hadMasterState.Load() && !m.slave.mode.is(acting)
 }
 
 // checkInSync queries the master, because this slave's own view may date from before its restart.
