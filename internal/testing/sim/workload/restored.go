@@ -27,6 +27,11 @@ type Restore struct {
 func (c *Clients) AfterRestore(broker, master string) (*Restore, error) {
 	r := &Restore{client: c.operator, queue: history.Queue{Broker: broker, Topic: probeTopic},
 		late: puller{group: "restore-late", broadcast: true}, current: puller{group: "restore-current", broadcast: true}}
+	for _, group := range []string{r.late.group, r.current.group} { // this also replaces an old connection
+		if err := r.insist(master, groupRequest(group, manyRetries, nil)).err(); err != nil {
+			return nil, err
+		}
+	}
 	for i := range reusedOffsets {
 		sent := r.client.sendProbe(master, 1)
 		if !sent.ok() {
@@ -56,10 +61,12 @@ func (r *Restore) pull(master string, p *puller, offset int64) response {
 		GroupName: p.group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting,
 		SubscriptionDataSet: []protocol.SubscriptionData{p.subscription(probeTopic)},
 	}}}
-	for _, req := range []*protocol.Command{groupRequest(p.group, manyRetries, nil), jsonRequest(protocol.HeartBeat, heartbeat)} {
-		if resp := r.client.retry(func() response { return r.client.call(master, req) }); !resp.ok() {
-			return resp
-		}
+	if resp := r.insist(master, jsonRequest(protocol.HeartBeat, heartbeat)); !resp.ok() {
+		return resp
 	}
 	return r.client.call(master, p.request(r.queue, offset, 0))
+}
+
+func (r *Restore) insist(master string, req *protocol.Command) response {
+	return r.client.retry(func() response { return r.client.call(master, req) })
 }
