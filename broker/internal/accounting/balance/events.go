@@ -13,8 +13,9 @@ var remarks = map[string]string{
 	diagnostics.CauseStartOffset: "the group had no offset in their queue, as when the group or the queue is new, and started after these messages, at the latest offset or a timestamp (consumeFromWhere)",
 	diagnostics.CauseClientSkip:  "a consumer pulled from or committed an offset beyond the messages that this Broker had delivered",
 	diagnostics.CauseReset:       "an admin request moved the group's offset past these messages",
-	diagnostics.CauseExpired:     "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, or were older than their topic's reserve.time or expire.after.seconds",
-	diagnostics.CauseUnreadable:  "the commit log has a damaged record",
+	diagnostics.CauseExpired: "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, were older than their topic's reserve.time or " +
+		"expire.after.seconds, or were not in the archive from which the Broker was restored",
+	diagnostics.CauseUnreadable: "the commit log has a damaged record",
 }
 
 // position is a queue's range and a group's offsets in it. An offset that the group does not have is -1.
