@@ -60,7 +60,7 @@ type liveMember struct {
 	logs      *logBuffer
 	stop      func()
 	configure func(cfg *Config) // changes the configuration; may be nil
-	wrapDeps  func(deps *Deps)  // changes the dependencies in controller mode; may be nil
+	wrapDeps  func(deps *Deps)  // changes the dependencies; may be nil
 
 	ignoresElections atomic.Bool // CONTROLLER_ELECT_MASTER gets no response, as from a frozen process
 }
@@ -141,6 +141,9 @@ func (g *memberGroup) start(m *liveMember) {
 	}
 	cfg, deps := g.config(m)
 	cfg.ElectionVoters = voters
+	if m.wrapDeps != nil {
+		m.wrapDeps(&deps)
+	}
 	var err error
 	m.Member, err = NewMember(cfg, deps, newVote)
 	require.NoError(g.t, err)

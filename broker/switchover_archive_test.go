@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package broker
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/internal/storage/archive"
+	"rocketd/internal/testing/testkit"
+	"rocketd/protocol"
+	"rocketd/vfs"
+)
+
+// hangingObjects blocks the reads of message objects while hangs is set.
+type hangingObjects struct {
+	archive.Objects
+	hangs   atomic.Bool
+	blocked atomic.Int64
+}
+
+func (o *hangingObjects) ReadAt(ctx context.Context, name string, p []byte, offset int64) error {
+	if !o.hangs.Load() || !archive.IsObjectName(name) {
+		return o.Objects.ReadAt(ctx, name, p, offset)
+	}
+	o.blocked.Add(1)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestAHangingBucketDoesNotDelayAChangeOfTheMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g, bucket := newMachines(t), &hangingObjects{Objects: archive.NewDirectory(vfs.NewMem(), "/bucket")}
+		for _, m := range g.members {
+			m.disk = vfs.NewMem() // retention needs modification times in virtual time
+			m.configure = func(c *Config) {
+				shortRetention(c)
+				c.ArchiveURL, c.ArchiveReservedTime = "s3://bucket", 1000
+			}
+			m.wrapDeps = func(deps *Deps) {
+				deps.OpenBucket = func(archive.Bucket) (archive.Objects, error) { return bucket, nil }
+			}
+			g.start(m)
+		}
+		g.awaitAllInSync()
+		first := g.elected()
+		for range 4 {
+			require.NoError(t, g.send(first, strings.Repeat("x", 3000)))
+		}
+		time.Sleep(time.Minute) // retention starts after a delay
+		_, err := g.admin(first, protocol.DeleteExpiredCommitLog, "", "")
+		require.NoError(t, err)
+		testkit.Eventually(t, func() bool { return first.current.Load().store.Marks().Min > 0 }, "only the archive has the first messages")
+
+		bucket.hangs.Store(true)
+		client, pulled := g.staleClient(first, nil), make(chan *protocol.Command)
+		go func() { pulled <- client.call(protocol.PullMessage, firstPullFields("T"), "") }()
+		synctest.Wait()
+		require.Positive(t, bucket.blocked.Load())
+		began := time.Now()
+		require.NoError(t, g.tryElect(2))
+		require.Equal(t, protocol.Success, g.staleClient(first, nil).send("T", "<two>").Code, "the former master relays it")
+		require.Less(t, time.Since(began), time.Second, "virtual time; a pull waits 2 s for an object")
+		require.NotEqual(t, protocol.Success, (<-pulled).Code)
+	})
+}
