@@ -15,12 +15,12 @@ import (
 const reusedOffsets = 3
 
 // Restore has two consumers of the probe queue. One has read the lost messages, and stays away until Check. The other has not,
-// and reads the new ones at once.
+// and pulls at once.
 type Restore struct {
 	client        *client
 	queue         history.Queue
 	late, current puller
-	firstNew      int64
+	firstNew      int64 // other workloads may have sent earlier ones since the restore
 }
 
 // AfterRestore sends the first messages to the probe queue of a restored master.
@@ -41,7 +41,10 @@ func (c *Clients) AfterRestore(broker, master string) (*Restore, error) {
 			r.firstNew = sent.number("queueOffset")
 		}
 	}
-	return r, r.pull(master, &r.current, r.firstNew).err()
+	if resp := r.pull(master, &r.current, 0); !resp.ok() && resp.Code != protocol.PullOffsetMoved { // retention may have deleted offset 0
+		return nil, resp.err()
+	}
+	return r, nil
 }
 
 // Check fails unless the master rewinds the late consumer, and only that one.
