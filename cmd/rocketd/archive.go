@@ -178,6 +178,7 @@ func (a brokerArchive) printRestored(out io.Writer, r restore.Report) {
 	} else {
 		fmt.Fprintf(out, "Not recovered: messages and changes after %s, when %s last wrote to the archive\n", at(a.TimeMs), a.Broker)
 	}
+	fmt.Fprintln(out, "Not recovered: the offsets of groups that began later; they start as new groups, so start consumers before producers")
 	fmt.Fprintln(out, "Not recovered: users and ACLs, lite topics, pending delayed and scheduled messages, open transactions")
 	fmt.Fprintln(out, "Not recovered: pending retries; reset a group to repeat them")
 	fmt.Fprintln(out, "Not verified: the messages, because only the objects' indexes were read; rocketd store check --s3 reads them all")
