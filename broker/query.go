@@ -125,7 +125,6 @@ func (b *Broker) searchOffset(_ context.Context, c *remoting.Call, h *protocol.S
 	if err := b.checkLiteTopicField(h.Topic, h.LiteTopic); err != nil {
 		return nil, err
 	}
-	b.positions.OffsetQueried(c.PeerID(), h.Topic, h.QueueID)
 	upper := strings.EqualFold(h.BoundaryType, protocol.BoundaryUpper)
 	offset, err := b.store.OffsetByTime(queueName(h.Topic, h.LiteTopic), h.QueueID, h.TimestampMs, upper)
 	if err != nil {

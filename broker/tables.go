@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
@@ -200,7 +201,9 @@ func (b *Broker) repairOffsets() error {
 	b.levels.service.Open()
 	b.levels.service.CommitOffsets(b.store.Marks().Flushed)
 	err := b.saveRepairs()
-	if err != nil {
+	if err != nil && restored && b.replication.ConfirmsWrites() {
+		return fmt.Errorf("%w: %w", replication.ErrRestoreUnsaved, err)
+	} else if err != nil {
 		b.log.Error().Err(err).Msg("failed to save the consumer offsets and delay offsets after correcting them to match the queues; retrying")
 	} else if restored {
 		restoremark.ForgetRestore(b.deps.FS, root)

@@ -109,8 +109,8 @@ func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.Pull
 			t.keepPending(r, 0)
 			return 0, t.moveMember(r, peerID, h.QueueOffset, 0)
 		}
-		if lost {
-			if firstNew := t.store.OffsetFrom(r.topic, r.queueID, logEnd); h.QueueOffset > firstNew {
+		if lost && !t.loss.wasQueried(r, h.QueueOffset) {
+			if firstNew := t.store.OffsetFrom(r.topic, r.queueID, logEnd); t.loss.resumedAt(r, peerID, h.QueueOffset) > firstNew {
 				if group, ok := t.deps.Consumers.Group(h.ConsumerGroup); ok && group.ConsumeType() != protocol.ConsumePassively {
 					return firstNew, protocol.PullOffsetMoved
 				}
@@ -124,8 +124,7 @@ func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.Pull
 
 // hasOffsetOfAnotherStore reports whether a broadcast push consumer's offset predates this store, which started empty.
 // That is the case if the consumer cannot have queried the offset here, and cannot have read the queue under another
-// client id: the C++ client, and any client with a custom offset store, keeps its offsets when a restart changes its
-// id.
+// client id: a client with a custom offset store keeps its offsets when a restart changes its id.
 func (t *Tracker) hasOffsetOfAnotherStore(r queueReader, groupName string) bool {
 	group, ok := t.deps.Consumers.Group(groupName)
 	_, client, _ := strings.Cut(r.reader, "@")
@@ -134,36 +133,4 @@ func (t *Tracker) hasOffsetOfAnotherStore(r queueReader, groupName string) bool 
 	}
 	mayHaveQueried := t.loss.isCurrent(anyReader(r.topic, r.queueID)) || t.loss.isCurrent(anyGroup(client, r.topic, r.queueID))
 	return !mayHaveQueried && !t.loss.hasFormerMember(queueReader{groupName, r.topic, r.queueID}, t.connectedReaders(groupName))
-}
-
-// unidentifiedPull records a pull at offset 0 from a client that may be a broadcast consumer whose heartbeat has not
-// arrived yet. After a startup with an empty store, this keeps that consumer from being rewound needlessly.
-func (t *Tracker) unidentifiedPull(h *protocol.PullHeader) {
-	if h.QueueOffset != 0 || !t.loss.emptyStore.Load() {
-		return
-	}
-	if group, known := t.deps.Consumers.Group(h.ConsumerGroup); !known || group.MessageModel() == protocol.Broadcasting {
-		t.loss.markCurrent(queueReader{readerName(h.ConsumerGroup, ""), h.Topic, h.QueueID})
-	}
-}
-
-// OffsetQueried records that a client has looked up an offset in a queue. Its broadcast consumers then have a current
-// offset there, and are not rewound after a loss of messages.
-func (t *Tracker) OffsetQueried(peerID uint64, topic string, queueID int32) {
-	if !t.loss.active() {
-		return
-	}
-	identified := false
-	for _, group := range t.deps.Consumers.GroupsOf(peerID) {
-		if client := t.broadcastClientID(peerID, group); client != "" {
-			t.loss.markCurrent(queueReader{readerName(group, client), topic, queueID})
-			if t.loss.emptyStore.Load() {
-				t.loss.markCurrent(anyGroup(client, topic, queueID))
-			}
-			identified = true
-		}
-	}
-	if _, exists := t.deps.Topics.Get(topic); exists && !identified { // the client's heartbeat may not have arrived yet
-		t.loss.markCurrent(anyReader(topic, queueID))
-	}
 }

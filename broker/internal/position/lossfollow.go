@@ -15,13 +15,10 @@ import (
 	"rocketd/protocol/message"
 )
 
-// SnapshotLosses returns the table of losses, or nil. A static master does so only during the reconnectTime after a loss: with
-// an older table, a promoted slave would rewind the consumers that started on it by hours or days.
+// SnapshotLosses returns the table of losses during the reconnectTime after one, and nil otherwise. With an older table, a
+// promoted slave would rewind the consumers that started on it by hours or days.
 func (t *Tracker) SnapshotLosses() ([]byte, error) {
-	t.loss.mu.Lock()
-	restored := t.loss.restoredAt > 0
-	t.loss.mu.Unlock()
-	if !restored && !t.loss.isRecent() {
+	if !t.loss.isRecent() {
 		return nil, nil
 	}
 	return fastjson.Marshal(t.loss.content())
@@ -33,13 +30,10 @@ func (t *Tracker) FollowLosses(snapshot []byte, _ int64) error {
 	if err := fastjson.Unmarshal(snapshot, &content); err != nil {
 		return err
 	}
+	content.OfMaster = len(content.LogEnds) > 0
 	l := t.loss
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.setRestoreCopy(content); content.Elected {
-		content = lossFile{}
-	}
-	content.OfMaster = len(content.LogEnds) > 0
 	if content.OfMaster || l.ofMaster.OfMaster {
 		l.setMasterCopy(content)
 		l.Changed()

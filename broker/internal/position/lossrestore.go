@@ -7,9 +7,23 @@
 package position
 
 import (
-	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"sync"
+
+	"rocketd/compat/fastjson"
 )
+
+// restoreSnapshot caches the encoded table, because slaves poll it for days, and it can have megabytes.
+type restoreSnapshot struct {
+	mu      sync.Mutex
+	mark    string // of the table when it was encoded
+	text    []byte // nil on a slave
+	version string // of text, or on a slave of its copy; empty if there is none
+}
+
+func versionOf(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
 // NoteRestore follows MessagesLost on an elected master whose store was restored.
 func (t *Tracker) NoteRestore() {
@@ -32,30 +46,73 @@ func (t *Tracker) TakeOverRestores() {
 }
 
 // ForgetRestores drops the saved losses of restores, because this Broker's role is fixed, or Java has served the consumers.
-func (t *Tracker) ForgetRestores() {
-	t.loss.mu.Lock()
-	defer t.loss.mu.Unlock()
-	t.loss.setRestoreCopy(lossFile{})
+func (t *Tracker) ForgetRestores() { t.loss.setRestoreCopy(lossFile{}) }
+
+// SnapshotRestores returns an elected master's losses of restores, or nil.
+func (t *Tracker) SnapshotRestores() ([]byte, error) {
+	l, s := t.loss, &t.loss.restoreSnapshot
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.mu.Lock()
+	restored, mark := l.restoredAt > 0, l.Mark()
+	l.mu.Unlock()
+	if !restored {
+		if s.text != nil {
+			s.text, s.version = nil, ""
+		}
+		return nil, nil
+	}
+	if s.text == nil || s.mark != mark {
+		text, err := fastjson.Marshal(l.content())
+		if err != nil {
+			return nil, err
+		}
+		s.mark, s.text, s.version = mark, text, versionOf(text)
+	}
+	return s.text, nil
 }
 
-// setRestoreCopy requires mu, as do the following methods.
+// RestoresVersion identifies the last result of SnapshotRestores, or on a slave the last argument of FollowRestores.
+func (t *Tracker) RestoresVersion() string {
+	s := &t.loss.restoreSnapshot
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.version
+}
+
+// FollowRestores replaces a slave's copy of its master's table.
+func (t *Tracker) FollowRestores(snapshot []byte, _ int64) error {
+	var content lossFile
+	if err := fastjson.Unmarshal(snapshot, &content); err != nil {
+		return err
+	}
+	s := &t.loss.restoreSnapshot
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.loss.setRestoreCopy(content)
+	if s.version = ""; content.Elected {
+		s.version = versionOf(snapshot)
+	}
+	return nil
+}
+
 func (l *loss) setRestoreCopy(content lossFile) {
-	if !content.Elected {
-		content = lossFile{}
-	}
-	old := l.restoreCopy
-	sameReader := func(a, b lossReader) bool {
-		return compareReaders(a, b) == 0 && a.Seen == b.Seen && slices.Equal(a.Replay, b.Replay)
-	}
-	if content.Count != old.Count || !slices.Equal(content.LogEnds, old.LogEnds) || !slices.EqualFunc(content.Readers, old.Readers, sameReader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if content.Elected || l.restoreCopy.Elected {
 		l.restoreCopy = content
 		l.Changed()
 	}
 }
 
-// restoreEnds returns the logEnds up to the latest restore.
+// restoreEnds returns the logEnds up to the latest restore. It requires mu, as do the following methods.
 func (l *loss) restoreEnds() []int64 {
 	return l.logEnds[:max(len(l.logEnds)-(l.count-l.restoredAt), 0)]
+}
+
+// awaitsRestoreRewind reports whether r has had no valid offset since the latest restore.
+func (l *loss) awaitsRestoreRewind(r queueReader) bool {
+	return l.seen[r] < l.restoredAt && len(l.restoreEnds()) > 0
 }
 
 // expireRestores stops saving the table once no consumer needs it for a restore.
@@ -68,17 +125,12 @@ func (l *loss) expireRestores() {
 
 // restoreContent returns the table without the losses since the latest restore.
 func (l *loss) restoreContent() lossFile {
-	content := lossFile{Elected: true, Count: l.restoredAt, LogEnds: slices.Clone(l.restoreEnds())}
-	for _, r := range l.readers() {
-		if len(content.LogEnds) > 0 || r.Replay != nil {
-			r.Seen = min(r.Seen, l.restoredAt)
-			content.Readers = append(content.Readers, r)
-		}
+	content := lossFile{Elected: true, Count: l.restoredAt, LogEnds: slices.Clone(l.restoreEnds()), Readers: l.readers()}
+	if len(content.LogEnds) == 0 {
+		content.Readers = slices.DeleteFunc(content.Readers, func(r lossReader) bool { return r.Replay == nil })
 	}
-	slices.SortFunc(content.Readers, compareReaders) // a slave saves its copy only if it has changed
+	for i := range content.Readers {
+		content.Readers[i].Seen = min(content.Readers[i].Seen, l.restoredAt)
+	}
 	return content
-}
-
-func compareReaders(a, b lossReader) int {
-	return cmp.Or(cmp.Compare(a.Reader, b.Reader), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 }

@@ -29,9 +29,9 @@ func restarted(t *testing.T, old *Tracker) *Tracker {
 
 func slaveOf(t *testing.T, master *Tracker) *Tracker {
 	slave, _, _ := newTracker(t)
-	snapshot, err := master.SnapshotLosses()
+	snapshot, err := master.SnapshotRestores()
 	require.NoError(t, err)
-	require.NoError(t, slave.FollowLosses(snapshot, 0))
+	require.NoError(t, slave.FollowRestores(snapshot, 0))
 	return slave
 }
 
@@ -67,21 +67,13 @@ func TestTheLossOfAnElectionIsNotSavedWithThatOfARestore(t *testing.T) {
 	require.Equal(t, []string{"retry 3"}, master.broadcastAt(1, 5), "it has not pulled since this loss")
 }
 
-func TestASlaveNeitherUsesNorRewritesItsCopyOfARestore(t *testing.T) {
+func TestASlaveDoesNotUseItsCopyOfARestore(t *testing.T) {
 	master := restoredMaster(t)
-	for peerID := range uint64(20) {
-		master.broadcastAt(10+peerID, 2)
-	}
 	slave := restarted(t, slaveOf(t, master))
 	require.False(t, slave.AwaitsMaster(&protocol.PullHeader{ConsumerGroup: "other", Topic: "T", QueueOffset: 4}))
 	require.Equal(t, []string{"served"}, slave.broadcastAt(1, 4))
 
-	snapshot, err := master.SnapshotLosses()
-	require.NoError(t, err)
-	require.NoError(t, slave.FollowLosses(snapshot, 0))
-	require.False(t, slave.LossTable().Dirty())
-
-	require.NoError(t, slave.FollowLosses([]byte("{}"), 0))
+	require.NoError(t, slave.FollowRestores([]byte("{}"), 0))
 	slave = restarted(t, slave)
 	slave.TakeOverRestores()
 	require.Equal(t, []string{"served"}, slave.broadcastAt(1, 4), "its master no longer has the table")
@@ -100,7 +92,24 @@ func TestRetentionEndsTheRewindsOfARestoreButNoReplay(t *testing.T) {
 
 	master = successorOf(t, restoredMaster(t))
 	master.loss.expire(300, reconnectTime)
-	snapshot, err := master.SnapshotLosses()
+	snapshot, err := master.SnapshotRestores()
 	require.NoError(t, err)
 	require.Nil(t, snapshot, "only the loss of the election is left")
+}
+
+func TestTheVersionOfARestoreChangesOnlyWithItsRewinds(t *testing.T) {
+	master := restoredMaster(t)
+	master.broadcastAt(1, 2)
+	master = successorOf(t, master)
+	require.NoError(t, master.LossTable().Save())
+	slave := slaveOf(t, master)
+	version := slave.RestoresVersion()
+	require.NotEmpty(t, version)
+
+	mark := master.LossTable().Mark()
+	master.broadcastAt(1, 4)
+	require.Equal(t, mark, master.LossTable().Mark(), "the first pull after an election")
+	require.Equal(t, version, master.RestoresVersion())
+	master.broadcastAt(2, 2)
+	require.NotEqual(t, version, slaveOf(t, master).RestoresVersion())
 }

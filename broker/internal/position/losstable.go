@@ -67,6 +67,10 @@ type loss struct {
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
 
+	// See lossorigin.go; not saved.
+	queried    map[queueReader]offsetRange // the offsets that a broadcast push consumer's client has looked up before its first pull
+	earlyPulls map[puller]int64            // the offset of each connection's first pull before its heartbeat, while recent
+
 	reusedFrom *int64 // see NoteReuse; nil unless recent
 
 	replays map[queueReader]map[string]*replay // by group and queue, then by "group@clientID"
@@ -76,6 +80,8 @@ type loss struct {
 
 	restoredAt  int      // on an elected master, count after the latest restore, or 0; see lossrestore.go
 	restoreCopy lossFile // on its slaves
+
+	restoreSnapshot restoreSnapshot
 }
 
 func newLoss(f *table.File) *loss {
@@ -143,6 +149,7 @@ func (l *loss) reset() {
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
 	l.reusedFrom, l.restoredAt = nil, 0
+	l.queried, l.earlyPulls = map[queueReader]offsetRange{}, map[puller]int64{}
 	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
@@ -176,11 +183,12 @@ func (l *loss) expire(logStart int64, uptime time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.recent && uptime >= reconnectTime {
-		l.recent, l.reusedFrom, l.pullers = false, nil, map[puller]bool{}
+		l.recent, l.reusedFrom, l.pullers, l.earlyPulls = false, nil, map[puller]bool{}, map[puller]int64{}
 		l.changed()
 	}
 	for len(l.logEnds) > 0 && l.logEnds[0] < logStart {
 		l.logEnds = l.logEnds[1:]
+		l.changed()
 	}
 	l.expireRestores()
 	if l.active() && len(l.logEnds) == 0 && logStart > 0 {
@@ -209,8 +217,11 @@ func (l *loss) markCurrent(r queueReader) {
 		return
 	}
 	_, known := l.seen[r]
+	if l.persistent.Load() || l.awaitsRestoreRewind(r) {
+		l.Changed()
+	}
 	l.seen[r.clone()] = l.count
-	l.changed()
+	delete(l.queried, r)
 	if group := r.group(); group != r && group.reader != "" && !known {
 		l.members[group]++
 	}

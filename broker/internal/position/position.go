@@ -91,6 +91,7 @@ type Tracker struct {
 	queriedMin broadcastStarts // likewise the min offsets
 	unsaved    unsavedStarts
 	moves      recentMoves
+	members    memberNames
 	clients    *knownClients
 	loss       *loss
 }
@@ -130,6 +131,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
 			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)
+			t.forgetDisconnectedMembers()
 			t.loss.expire(t.deps.LogStart(), uptime)
 		}
 	}
@@ -163,13 +165,13 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 	client := ""
 	if offsets.RedirectsClients() || t.loss.active() {
 		if client = t.broadcastClientID(peerID, h.ConsumerGroup); client == "" {
-			t.unidentifiedPull(h)
+			t.unidentifiedPull(peerID, h)
 		}
 	}
 	if client == "" {
 		return t.takeGroupReset(peerID, h)
 	}
-	return t.takeMemberReset(queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}, peerID, h)
+	return t.takeMemberReset(queueReader{t.memberName(h.ConsumerGroup, client), h.Topic, h.QueueID}, peerID, h)
 }
 
 func (t *Tracker) queueEnd(topic string, queueID int32) int64 {

@@ -35,7 +35,7 @@ func (t *Tracker) Subscribe(peerID uint64, consumers []protocol.ConsumerData) {
 			name := data.SubscriptionDataSet[i].Topic
 			if broadcast && joined && len(name) <= maxNameBytes {
 				if client := group.ClientID(peerID); client != "" {
-					t.clients.add(name, readerName(data.GroupName, client), t.deps.Clock.Now().UnixMilli())
+					t.clients.add(name, t.memberName(data.GroupName, client), t.deps.Clock.Now().UnixMilli())
 				}
 			}
 			topic, ok := t.deps.Topics.Get(name)
@@ -160,7 +160,6 @@ func (t *Tracker) QueuesAdded(name string, from int32, existed bool) {
 
 // MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for a broadcast consumer's first request, its start offset.
 func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
-	t.OffsetQueried(peerID, topic, queueID)
 	offset, ok := t.starts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
 	if !ok {
 		offset = t.queueEnd(topic, queueID)
@@ -171,6 +170,7 @@ func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
 
 // NoteQueried remembers the response to a query for the end of a queue, or for the offset at a time.
 func (t *Tracker) NoteQueried(peerID uint64, topic string, queueID int32, offset int64) {
+	t.offsetQueried(peerID, topic, queueID, offset)
 	if offset > 0 && len(topic) <= maxNameBytes {
 		key, now := peerQueue{peerID, strings.Clone(topic), queueID}, t.deps.Clock.Now()
 		t.queried.take(key, now)

@@ -67,7 +67,9 @@ func (r *electedMaster) Recover(context.Context) error {
 	if err := r.reconcileDeletedTopics(); err != nil {
 		return err
 	}
-	_ = r.RepairOffsets() // it logs the error, and the periodic save retries
+	if err := r.RepairOffsets(); errors.Is(err, ErrRestoreUnsaved) { // any other is logged, and the periodic save retries
+		return err
+	}
 	return r.createMissingTopics()
 }
 

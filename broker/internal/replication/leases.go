@@ -24,7 +24,11 @@ import (
 	"rocketd/table"
 )
 
-const leasesField = "leases"
+const (
+	leasesField = "leases"
+	// leasesVersionField and the name of a Feature are the field for the Version of the requester's leases.
+	leasesVersionField = "leasesVersion."
+)
 
 // leases is a snapshot of the leases of one Broker.
 type leases struct {
@@ -35,6 +39,8 @@ type leases struct {
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// OnlyTailUnconfirmed adds that all in-sync replicas have the records of earlier epochs, to which inherited progress refers.
 	OnlyTailUnconfirmed bool `json:"onlyTailUnconfirmed,omitempty"`
+	// Unchanged names the features whose leases are omitted, because the requester has their Version.
+	Unchanged []string `json:"unchanged,omitempty"`
 
 	shiftMs int64 // converts its times to this Broker's clock; the time in transit extends each lease
 }
@@ -67,7 +73,7 @@ func (n *node) snapshotLeases(forFile bool) (leases, error) {
 
 func (n *node) applyLeases(l leases, fromFile bool) (failed error) {
 	for _, f := range n.features {
-		if f.Leases == nil || fromFile && f.Leases.OwnFile {
+		if f.Leases == nil || (fromFile && f.Leases.OwnFile) || slices.Contains(l.Unchanged, f.Name) {
 			continue
 		}
 		state := l.States[f.Name]
@@ -85,6 +91,11 @@ func (n *node) applyLeases(l leases, fromFile bool) (failed error) {
 func (n *node) fetchLeases(ctx context.Context, addr string) (l leases, err error) {
 	req := request(protocol.GetAllDelayOffset)
 	req.SetField(leasesField, "true")
+	for _, f := range n.features {
+		if version := f.leasesVersion(); version != "" {
+			req.SetField(leasesVersionField+f.Name, version)
+		}
+	}
 	body, err := n.callChunked(ctx, addr, req)
 	if err != nil {
 		return l, err
@@ -92,6 +103,22 @@ func (n *node) fetchLeases(ctx context.Context, addr string) (l leases, err erro
 	err = fastjson.Unmarshal(body, &l)
 	l.shiftMs = n.Clock.Now().UnixMilli() - l.NowMs
 	return l, err
+}
+
+func (f Feature) leasesVersion() string {
+	if f.Leases == nil || f.Leases.Version == nil {
+		return ""
+	}
+	return f.Leases.Version()
+}
+
+func (n *node) omitUnchanged(l *leases, req *protocol.Command) {
+	for _, f := range n.features {
+		if known, _ := req.Field(leasesVersionField + f.Name); known != "" && known == f.leasesVersion() {
+			delete(l.States, f.Name)
+			l.Unchanged = append(l.Unchanged, f.Name)
+		}
+	}
 }
 
 // syncLeasesBeforeLog applies the leases that a slave needs before it gets more of the master's commit log.
@@ -118,6 +145,7 @@ func (m *Manager) WithLeases(serve remoting.Handler[protocol.Empty, protocol.Emp
 		if err != nil {
 			return nil, err
 		}
+		m.omitUnchanged(&l, c.Request())
 		l.Unconfirmed = !m.awaitConfirmed(ctx)
 		select {
 		case <-m.online:

@@ -7,6 +7,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"rocketd/internal/base/run"
@@ -14,6 +15,9 @@ import (
 )
 
 const repairRetryInterval = time.Second
+
+// ErrRestoreUnsaved is an error of RepairOffsets that fails the start of an elected master, for the same reason.
+var ErrRestoreUnsaved = errors.New("failed to save the rewinds of the restored store")
 
 // RepairsUnsaved reports whether a static master has yet to save its corrections.
 func (m *Manager) RepairsUnsaved() bool { return m.repairsUnsaved.Load() }

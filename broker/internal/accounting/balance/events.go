@@ -13,8 +13,8 @@ var remarks = map[string]string{
 	diagnostics.CauseStartOffset: "the group had no offset in their queue, as when the group or the queue is new, and started after these messages, at the latest offset or a timestamp (consumeFromWhere)",
 	diagnostics.CauseClientSkip:  "a consumer pulled from or committed an offset beyond the messages that this Broker had delivered",
 	diagnostics.CauseReset:       "an admin request moved the group's offset past these messages",
-	diagnostics.CauseExpired: "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, were older than their topic's reserve.time or " +
-		"expire.after.seconds, or were not in the archive from which the Broker was restored",
+	diagnostics.CauseExpired: "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, were older than their topic's " +
+		"reserve.time or expire.after.seconds, or were not in the archive from which the Broker was restored",
 	diagnostics.CauseUnreadable: "the commit log has a damaged record",
 }
 
