@@ -47,7 +47,7 @@ func (t *Tracker) BroadcastOffsets(group, topic string) (map[int32]int64, bool) 
 func (t *Tracker) connectedReaders(group string) (readers []string) {
 	if members, ok := t.deps.Consumers.Group(group); ok {
 		for _, client := range members.Channels() {
-			readers = append(readers, t.memberName(group, client.ClientID))
+			readers = append(readers, readerName(group, client.ClientID))
 		}
 	}
 	return readers

@@ -60,7 +60,7 @@ func (t *Tracker) sharesClientID(r queueReader, h *protocol.PullHeader) bool {
 	connections := 0
 	if group, ok := t.deps.Consumers.Group(h.ConsumerGroup); ok {
 		for _, client := range group.Channels() {
-			if t.memberName(h.ConsumerGroup, client.ClientID) == r.reader {
+			if readerName(h.ConsumerGroup, client.ClientID) == r.reader {
 				connections++
 			}
 		}

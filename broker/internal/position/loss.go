@@ -104,8 +104,9 @@ func (l *loss) hasFormerMember(group queueReader, connected []string) bool {
 // so for every pull until the consumer has moved, because a response can be lost.
 func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	if t.loss.active() && !t.loss.ignores(r) && !t.loss.isCurrent(r) {
+		t.succeedProcess(r)
 		logEnd, _, lost := t.loss.firstUnseen(r)
-		if !lost && t.loss.emptyStore.Load() && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
+		if !lost && t.loss.emptyStore.Load() && !t.loss.isCurrent(r) && h.QueueOffset > 0 && t.hasOffsetOfAnotherStore(r, h.ConsumerGroup) {
 			t.keepPending(r, 0)
 			return 0, t.moveMember(r, peerID, h.QueueOffset, 0)
 		}
@@ -124,7 +125,8 @@ func (t *Tracker) rewindAfterLoss(r queueReader, peerID uint64, h *protocol.Pull
 
 // hasOffsetOfAnotherStore reports whether a broadcast push consumer's offset predates this store, which started empty.
 // That is the case if the consumer cannot have queried the offset here, and cannot have read the queue under another
-// client id: a client with a custom offset store keeps its offsets when a restart changes its id.
+// client id: the C++ client, and any client with a custom offset store, keeps its offsets when a restart changes its
+// id.
 func (t *Tracker) hasOffsetOfAnotherStore(r queueReader, groupName string) bool {
 	group, ok := t.deps.Consumers.Group(groupName)
 	_, client, _ := strings.Cut(r.reader, "@")

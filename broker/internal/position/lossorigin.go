@@ -48,7 +48,7 @@ func (t *Tracker) offsetQueried(peerID uint64, topic string, queueID int32, offs
 	groups := slices.DeleteFunc(t.deps.Consumers.GroupsOf(peerID), func(group string) bool { return t.broadcastClientID(peerID, group) == "" })
 	for _, group := range groups {
 		client := t.broadcastClientID(peerID, group)
-		r := queueReader{t.memberName(group, client), topic, queueID}
+		r := queueReader{readerName(group, client), topic, queueID}
 		if members, ok := t.deps.Consumers.Group(group); len(groups) > 1 && ok && members.ConsumeType() == protocol.ConsumePassively {
 			t.loss.noteQueried(r, offset)
 		} else {

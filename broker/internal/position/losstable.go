@@ -67,6 +67,8 @@ type loss struct {
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
 
+	processes map[queueReader]queueReader // the latest entry of seen, by its key without the process ID; see lossprocess.go
+
 	// See lossorigin.go; not saved.
 	queried    map[queueReader]offsetRange // the offsets that a broadcast push consumer's client has looked up before its first pull
 	earlyPulls map[puller]int64            // the offset of each connection's first pull before its heartbeat, while recent
@@ -149,7 +151,7 @@ func (l *loss) reset() {
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
 	l.reusedFrom, l.restoredAt = nil, 0
-	l.queried, l.earlyPulls = map[queueReader]offsetRange{}, map[puller]int64{}
+	l.queried, l.earlyPulls, l.processes = map[queueReader]offsetRange{}, map[puller]int64{}, map[queueReader]queueReader{}
 	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
@@ -221,6 +223,7 @@ func (l *loss) markCurrent(r queueReader) {
 		l.Changed()
 	}
 	l.seen[r.clone()] = l.count
+	l.noteProcess(r)
 	delete(l.queried, r)
 	if group := r.group(); group != r && group.reader != "" && !known {
 		l.members[group]++
@@ -305,6 +308,7 @@ func (l *loss) load(content lossFile) {
 		if l.seen[key] = r.Seen; len(r.Replay) == 2 {
 			l.setReplay(key, r.Replay[0], r.Replay[1])
 		}
+		l.noteProcess(key)
 	}
 	l.lostTail.Store(true)
 }

@@ -91,7 +91,6 @@ type Tracker struct {
 	queriedMin broadcastStarts // likewise the min offsets
 	unsaved    unsavedStarts
 	moves      recentMoves
-	members    memberNames
 	clients    *knownClients
 	loss       *loss
 }
@@ -131,7 +130,6 @@ func (t *Tracker) Run(ctx context.Context) error {
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
 			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)
-			t.forgetDisconnectedMembers()
 			t.loss.expire(t.deps.LogStart(), uptime)
 		}
 	}
@@ -171,7 +169,7 @@ func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64
 	if client == "" {
 		return t.takeGroupReset(peerID, h)
 	}
-	return t.takeMemberReset(queueReader{t.memberName(h.ConsumerGroup, client), h.Topic, h.QueueID}, peerID, h)
+	return t.takeMemberReset(queueReader{readerName(h.ConsumerGroup, client), h.Topic, h.QueueID}, peerID, h)
 }
 
 func (t *Tracker) queueEnd(topic string, queueID int32) int64 {

@@ -35,7 +35,7 @@ func (t *Tracker) Subscribe(peerID uint64, consumers []protocol.ConsumerData) {
 			name := data.SubscriptionDataSet[i].Topic
 			if broadcast && joined && len(name) <= maxNameBytes {
 				if client := group.ClientID(peerID); client != "" {
-					t.clients.add(name, t.memberName(data.GroupName, client), t.deps.Clock.Now().UnixMilli())
+					t.clients.add(name, readerName(data.GroupName, client), t.deps.Clock.Now().UnixMilli())
 				}
 			}
 			topic, ok := t.deps.Topics.Get(name)
