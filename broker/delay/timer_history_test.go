@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/vfs"
 )
 
 // A rolls the first two messages at hour 24 and the last at hour 48. B would deliver or roll them later.
@@ -56,6 +58,35 @@ func TestAnActingMasterForwardsNoRecalledMessage(t *testing.T) {
 	f.b.log = forwardingLog{f.log}
 	f.run(74, f.b, TimerLimits{Acting: true}, nil)
 	require.Equal(t, map[string]int{"other": 1}, f.log.put)
+}
+
+// B skips the recall, because A has passed its tick. That tick is still ahead on B's clock, so recovery brings the target back.
+func TestANewMasterWhoseClockIsBehindDeliversNoRecalledMessage(t *testing.T) {
+	f := newFailback(t)
+	disk, behind := vfs.NewMem(), clockwork.NewFakeClockAt(f.start)
+	require.NoError(t, disk.MkdirAll("/store"))
+	open := func() *Timer {
+		timer := newTestTimer(disk, &f.log.timerQueue, behind)
+		timer.log, timer.index = f.log, f.log
+		require.NoError(t, timer.Open())
+		return timer
+	}
+	b := open()
+	f.send("recalled", 2)
+	f.run(1, f.a, TimerLimits{}, b)
+	f.recall("recalled", 2)
+	f.run(3, f.a, TimerLimits{}, nil)
+	f.work(b, TimerLimits{Follows: true, Master: Delivered{BeforeMs: f.a.readMs, Next: f.a.next}})
+	require.NoError(t, b.save(t.Context()))
+	require.NoError(t, b.Close())
+	require.NoError(t, disk.Remove("/store/timerwheel")) // as after a power loss, the wheel is rebuilt from the timer log
+
+	b = open()
+	defer func() { require.NoError(t, b.Close()) }()
+	f.work(b, TimerLimits{})
+	behind.Advance(3 * time.Hour)
+	f.work(b, TimerLimits{})
+	require.Empty(t, f.log.put)
 }
 
 // Another master rejects such a recall, which would block all later messages.
