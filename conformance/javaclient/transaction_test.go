@@ -33,7 +33,9 @@ func (j *client) startDecider(group string) (p *object, checks *inbox) {
 }
 
 func TestTransactions(t *testing.T) {
-	eachAlone(t, forms, quickChecks, func(t *testing.T, j *client) {
+	// Only undecided messages may be checked, and a busy JVM can take a second to decide.
+	laterChecks := target.Options{Broker: map[string]string{"transactionCheckInterval": "1000", "transactionTimeOut": "3000"}}
+	eachAlone(t, forms, laterChecks, func(t *testing.T, j *client) {
 		topic := j.newTopic(4)
 		p, checks := j.startDecider(j.unique("producers"))
 		got := j.startConsumer(j.unique("group"), topic, options{})
