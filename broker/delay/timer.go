@@ -121,6 +121,8 @@ type Timer struct {
 	saved          checkpoint
 	savedAt        time.Time
 
+	skippedRecallMs int64 // the latest tick of a recall that was not enqueued, because another replica had passed that tick
+
 	topics     topicStats
 	lateMs     atomic.Int64
 	openedEnd  atomic.Int64 // end of the commit log at Open

@@ -29,6 +29,8 @@ type checkpoint struct {
 	coveredEnd  int64 // if above next: readMs also applies to the messages below this timer queue offset
 	version     [3]int64
 	enqueuedPhy int64 // Timer.enqueuedPhy
+
+	skippedRecallMs int64 // Timer.skippedRecallMs
 }
 
 // readCheckpoint reads the checkpoint file. ok is false if there is no checkpoint.
@@ -40,7 +42,7 @@ func readCheckpoint(fsys vfs.FS, name string) (c checkpoint, ok bool, err error)
 	if err != nil {
 		return c, false, err
 	}
-	var b [(checkpointFields + 2) * 8]byte
+	var b [(checkpointFields + 3) * 8]byte
 	n, err := f.ReadAt(b[:], 0)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -53,6 +55,7 @@ func readCheckpoint(fsys vfs.FS, name string) (c checkpoint, ok bool, err error)
 	if at(8) == c.next { // otherwise Java has enqueued since, and has left these numbers unchanged
 		c.enqueuedPhy = at(7)
 	}
+	c.skippedRecallMs = at(9)
 	return c, c.readMs > 0, nil
 }
 
@@ -136,6 +139,7 @@ func (c *checkpoint) write(fsys vfs.FS, name string) error {
 	}
 	b := binary.BigEndian.AppendUint64(c.encode(), uint64(c.enqueuedPhy))
 	b = binary.BigEndian.AppendUint64(b, uint64(c.next))
+	b = binary.BigEndian.AppendUint64(b, uint64(c.skippedRecallMs))
 	return vfs.WriteFileAtomic(fsys, name, append(b, make([]byte, checkpointBytes-len(b))...))
 }
 

@@ -96,6 +96,9 @@ func (t *Timer) enqueueAt(offset int64, limits *TimerLimits) error {
 	}
 	now := min(t.nowMs(), t.readMs) // capped at readMs, so that this message cannot overtake earlier ones in the wheel
 	if t.covered.covers(offset, dueMs) || t.deliveredBySlave(m, dueMs) {
+		if _, isRecall := m.Property(message.PropTimerDelUniqKey); isRecall {
+			t.skippedRecallMs = max(t.skippedRecallMs, dueMs)
+		}
 		return nil
 	}
 	if limits.Follows {

@@ -89,7 +89,7 @@ func recalls(marker, m *message.Message) bool {
 func (t *Timer) isObsolete(m *message.Message, mayBeRolled bool) bool {
 	inherited := m.PhyOffset < t.inheritedEnd
 	mayBeRolled = inherited && (mayBeRolled || t.beyondWindow(m))
-	mayLackRecall := t.recalls.Load() > 0 || t.next < t.recallEnd.Load() || (inherited && t.wasPassed(m))
+	mayLackRecall := t.recalls.Load() > 0 || t.next < t.recallEnd.Load() || (inherited && t.mayHaveSkippedRecall(m))
 	if !mayBeRolled && (!mayLackRecall || isPopRecord(m)) {
 		return false
 	}
@@ -97,11 +97,11 @@ func (t *Timer) isObsolete(m *message.Message, mayBeRolled bool) bool {
 	return h.recalled || inherited && (h.rolled || !h.indexed && t.copies.takeRolled(m, math.MaxInt64))
 }
 
-// wasPassed reports whether a master had passed m's tick before this timer started. A slave enqueues no recall for such a
-// tick, but recovery adds m to the wheel again if this Broker's clock is behind.
-func (t *Timer) wasPassed(m *message.Message) bool {
+// mayHaveSkippedRecall reports whether a recall of m's tick may not have been enqueued, because another replica had passed
+// that tick. Recovery adds m to the wheel again if this Broker's clock is behind.
+func (t *Timer) mayHaveSkippedRecall(m *message.Message) bool {
 	dueMs, ok := dueTime(m)
-	return ok && t.covered.covers(m.QueueOffset, dueMs)
+	return ok && dueMs <= t.skippedRecallMs
 }
 
 // isPopRecord reports whether m is a POP checkpoint or ack.

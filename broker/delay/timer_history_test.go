@@ -62,31 +62,44 @@ func TestAnActingMasterForwardsNoRecalledMessage(t *testing.T) {
 
 // B skips the recall, because A has passed its tick. That tick is still ahead on B's clock, so recovery brings the target back.
 func TestANewMasterWhoseClockIsBehindDeliversNoRecalledMessage(t *testing.T) {
-	f := newFailback(t)
-	disk, behind := vfs.NewMem(), clockwork.NewFakeClockAt(f.start)
-	require.NoError(t, disk.MkdirAll("/store"))
-	open := func() *Timer {
-		timer := newTestTimer(disk, &f.log.timerQueue, behind)
-		timer.log, timer.index = f.log, f.log
-		require.NoError(t, timer.Open())
-		return timer
-	}
-	b := open()
-	f.send("recalled", 2)
-	f.run(1, f.a, TimerLimits{}, b)
-	f.recall("recalled", 2)
-	f.run(3, f.a, TimerLimits{}, nil)
-	f.work(b, TimerLimits{Follows: true, Master: Delivered{BeforeMs: f.a.readMs, Next: f.a.next}})
-	require.NoError(t, b.save(t.Context()))
-	require.NoError(t, b.Close())
-	require.NoError(t, disk.Remove("/store/timerwheel")) // as after a power loss, the wheel is rebuilt from the timer log
+	for name, earlierStarts := range map[string][]TimerLimits{
+		"first start":               nil,
+		"after a start as a master": {{}},
+		"after a start as a slave":  {{Follows: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFailback(t)
+			disk, behind := vfs.NewMem(), clockwork.NewFakeClockAt(f.start)
+			require.NoError(t, disk.MkdirAll("/store"))
+			open := func() *Timer {
+				timer := newTestTimer(disk, &f.log.timerQueue, behind)
+				timer.log, timer.index = f.log, f.log
+				require.NoError(t, timer.Open())
+				return timer
+			}
+			workAndClose := func(timer *Timer, limits TimerLimits) {
+				f.work(timer, limits)
+				require.NoError(t, timer.save(t.Context()))
+				require.NoError(t, timer.Close())
+			}
+			b := open()
+			f.send("recalled", 2)
+			f.run(1, f.a, TimerLimits{}, b)
+			f.recall("recalled", 2)
+			f.run(3, f.a, TimerLimits{}, nil)
+			workAndClose(b, TimerLimits{Follows: true, Master: Delivered{BeforeMs: f.a.readMs, Next: f.a.next}})
+			require.NoError(t, disk.Remove("/store/timerwheel")) // as after a power loss, the wheel is rebuilt from the timer log
+			for _, limits := range earlierStarts {
+				workAndClose(open(), limits)
+			}
 
-	b = open()
-	defer func() { require.NoError(t, b.Close()) }()
-	f.work(b, TimerLimits{})
-	behind.Advance(3 * time.Hour)
-	f.work(b, TimerLimits{})
-	require.Empty(t, f.log.put)
+			b = open()
+			f.work(b, TimerLimits{})
+			behind.Advance(3 * time.Hour)
+			workAndClose(b, TimerLimits{})
+			require.Empty(t, f.log.put)
+		})
+	}
 }
 
 // Another master rejects such a recall, which would block all later messages.

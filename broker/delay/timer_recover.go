@@ -45,6 +45,7 @@ func (t *Timer) Open() error {
 		return fmt.Errorf("%s: %w", t.entries.dir, err)
 	}
 	t.saved, t.next, t.enqueuedPhy, t.deliveredMs = saved, saved.next, saved.enqueuedPhy, saved.readMs
+	t.skippedRecallMs = saved.skippedRecallMs
 	if ok = ok && saved.readMs <= t.nowMs()+maxCheckpointAheadMs; !ok {
 		t.deliveredMs = max(t.nowMs()-maxOverdueMs, 0)
 	}

@@ -52,6 +52,7 @@ func (t *Timer) startSaveAfter(ctx context.Context, commitLogEnd int64) error {
 		commitLogEnd: commitLogEnd, logFiles: files, slots: t.wheel.takeChanges(), done: make(chan error, 1),
 		allRolled: t.unrolled.allRolled(),
 	}
+	s.state.skippedRecallMs = t.skippedRecallMs
 	if t.next < t.covered.Next {
 		s.state.readMs, s.state.coveredEnd = min(s.state.readMs, t.covered.BeforeMs), t.covered.Next
 	}
