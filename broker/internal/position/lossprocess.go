@@ -24,15 +24,30 @@ func (r queueReader) withoutProcessID() (host queueReader, hasPID bool) {
 	return r, false
 }
 
-// noteProcess makes r, which is in seen, the predecessor of later processes. It requires mu.
+// noteProcess makes r, which is new in seen, a possible predecessor of later processes. It requires mu, as does predecessor.
 func (l *loss) noteProcess(r queueReader) {
-	host, hasPID := r.withoutProcessID()
-	if last, ok := l.processes[host]; hasPID && (!ok || l.seen[r] >= l.seen[last]) {
-		l.processes[host.clone()] = r.clone()
+	if host, hasPID := r.withoutProcessID(); hasPID {
+		l.processes[host.clone()] = append(l.processes[host], r)
 	}
 }
 
-// succeedProcess gives an unknown r the state of its predecessor. One that is still connected has its own offsets, and keeps it.
+// predecessor returns the disconnected process of a host that has pulled after the most losses. Of several, it prefers one
+// that has yet to process reused offsets. A connected process has its own offsets, and keeps its state.
+func (l *loss) predecessor(host queueReader, connected []string) (last queueReader, ok bool) {
+	for _, r := range l.processes[host] {
+		if slices.Contains(connected, r.reader) {
+			continue
+		}
+		p := l.replays[r.group()][r.reader]
+		isReplaying := p != nil && p.from < p.to
+		if !ok || l.seen[r] > l.seen[last] || (l.seen[r] == l.seen[last] && isReplaying) {
+			last, ok = r, true
+		}
+	}
+	return last, ok
+}
+
+// succeedProcess gives an unknown r the state of its predecessor.
 func (t *Tracker) succeedProcess(r queueReader) {
 	host, hasPID := r.withoutProcessID()
 	if !hasPID {
@@ -41,16 +56,16 @@ func (t *Tracker) succeedProcess(r queueReader) {
 	l, connected := t.loss, t.connectedReaders(r.group().reader)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last, ok := l.processes[host]
-	if _, known := l.seen[r]; known || !ok || slices.Contains(connected, last.reader) {
+	last, ok := l.predecessor(host, connected)
+	if _, known := l.seen[r]; known || !ok {
 		return
 	}
-	l.seen[r.clone()] = l.seen[last]
+	l.setSeen(r.clone(), l.seen[last])
 	if p := l.replays[r.group()][last.reader]; p != nil {
 		l.setReplay(r, p.from, p.to)
 		delete(l.replays[r.group()], last.reader)
 	}
 	delete(l.seen, last)
-	l.noteProcess(r)
+	l.processes[host.clone()] = slices.DeleteFunc(l.processes[host], func(other queueReader) bool { return other == last })
 	l.changed()
 }

@@ -43,3 +43,19 @@ func TestARestartedCppConsumerContinuesItsPredecessorsRewinds(t *testing.T) {
 		})
 	}
 }
+
+func TestARollingRestartOfCppConsumersOnOneHostRewindsNone(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	start := func(pid uint64, offsets ...int64) []string {
+		tracker.joinAs(pid, "G", fmt.Sprintf("10.0.0.1@%d#DEFAULT", pid))
+		return tracker.pullAt(pid, offsets...)
+	}
+	tracker.MessagesLost(200, true)
+	require.Equal(t, []string{"served"}, start(1, 2))
+	require.Equal(t, []string{"served"}, start(2, 2))
+	for pid := uint64(1); pid <= 4; pid++ {
+		tracker.deps.Consumers.Unregister("G", fakePeer{id: pid})
+		require.Equal(t, []string{"served"}, start(pid+2, 5), "the successor of process %d", pid)
+	}
+	require.Len(t, tracker.loss.content().Readers, 2)
+}

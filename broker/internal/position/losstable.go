@@ -67,7 +67,7 @@ type loss struct {
 	members map[queueReader]int // how many broadcast consumers of each group are in seen; keyed by group name and queue
 	pullers map[puller]bool     // the connections that have pulled since a recent loss; not saved
 
-	processes map[queueReader]queueReader // the latest entry of seen, by its key without the process ID; see lossprocess.go
+	processes map[queueReader][]queueReader // the keys of seen, by the key without the process ID; see lossprocess.go
 
 	// See lossorigin.go; not saved.
 	queried    map[queueReader]offsetRange // the offsets that a broadcast push consumer's client has looked up before its first pull
@@ -151,7 +151,7 @@ func (l *loss) reset() {
 	l.lostTail.Store(false)
 	l.persistent.Store(false)
 	l.reusedFrom, l.restoredAt = nil, 0
-	l.queried, l.earlyPulls, l.processes = map[queueReader]offsetRange{}, map[puller]int64{}, map[queueReader]queueReader{}
+	l.queried, l.earlyPulls, l.processes = map[queueReader]offsetRange{}, map[puller]int64{}, map[queueReader][]queueReader{}
 	l.count, l.logEnds, l.recent, l.pullers = 0, nil, false, map[puller]bool{}
 	l.seen, l.replays, l.members = map[queueReader]int{}, map[queueReader]map[string]*replay{}, map[queueReader]int{}
 }
@@ -222,12 +222,19 @@ func (l *loss) markCurrent(r queueReader) {
 	if l.persistent.Load() || l.awaitsRestoreRewind(r) {
 		l.Changed()
 	}
-	l.seen[r.clone()] = l.count
-	l.noteProcess(r)
+	l.setSeen(r.clone(), l.count)
 	delete(l.queried, r)
 	if group := r.group(); group != r && group.reader != "" && !known {
 		l.members[group]++
 	}
+}
+
+// setSeen requires mu.
+func (l *loss) setSeen(r queueReader, count int) {
+	if _, known := l.seen[r]; !known {
+		l.noteProcess(r)
+	}
+	l.seen[r] = count
 }
 
 // accept is markCurrent for a pull. It saves a small table at once, because another crash would repeat the rewind.
@@ -305,10 +312,10 @@ func (l *loss) load(content lossFile) {
 	l.count, l.logEnds, l.recent, l.reusedFrom = content.Count, content.LogEnds, content.Recent, content.ReusedFrom
 	for _, r := range content.Readers {
 		key := queueReader{r.Reader, r.Topic, r.QueueID}
-		if l.seen[key] = r.Seen; len(r.Replay) == 2 {
+		l.setSeen(key, r.Seen)
+		if len(r.Replay) == 2 {
 			l.setReplay(key, r.Replay[0], r.Replay[1])
 		}
-		l.noteProcess(key)
 	}
 	l.lostTail.Store(true)
 }

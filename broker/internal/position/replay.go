@@ -45,7 +45,7 @@ func (l *loss) setReplay(r queueReader, from, to int64) {
 	}
 	l.replays[r.group()][r.reader] = &replay{from: from, to: to}
 	if _, known := l.seen[r]; !known {
-		l.seen[r] = 0 // a replay is saved with this entry, and counts towards maxLossReaders
+		l.setSeen(r, 0) // a replay is saved with this entry, and counts towards maxLossReaders
 	}
 }
 
