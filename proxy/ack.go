@@ -170,14 +170,16 @@ func (s *Server) forwardToDLQ(ctx context.Context, c *client, topic, group strin
 	return s.acknowledge(ctx, c, topic, group, r)
 }
 
-// checkRecord rejects a receipt whose commit log offset points to a different message.
+// checkRecord rejects a receipt whose commit log offset points to no message, or to a different one. Other errors keep their
+// code, because the C++ client does not retry after INVALID_RECEIPT_HANDLE.
 func (s *Server) checkRecord(ctx context.Context, c *client, topic, group string, r *receipt) error {
-	resp, err := request(asServer(ctx), c, r.BrokerName, protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: r.logOffset}, nil)
-	if err != nil {
+	resp, err := rpc.Check(request(asServer(ctx), c, r.BrokerName, protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: r.logOffset}, nil))
+	missing := rpc.Rejected(err, protocol.SystemError)
+	if err != nil && !missing {
 		return err
 	}
 	var m message.Message
-	if resp.Code != protocol.Success || message.DecodeRecord(resp.Body, &m) != nil || !r.names(&m, topic, group) {
+	if missing || message.DecodeRecord(resp.Body, &m) != nil || !r.names(&m, topic, group) {
 		return reject(v2.Code_INVALID_RECEIPT_HANDLE, "receipt handle does not name a message of topic %s", topic)
 	}
 	return nil

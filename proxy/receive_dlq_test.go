@@ -56,3 +56,22 @@ func TestGoClientLearnsThatItsDeadLetterWasRejected(t *testing.T) {
 	require.Equal(t, v2.Code_FORBIDDEN, resp.GetStatus().GetCode(), resp.GetStatus().GetMessage())
 	require.Equal(t, 1, srv.InFlight("billing"))
 }
+
+func TestABusyBrokerDoesNotInvalidateTheReceiptOfADeadLetter(t *testing.T) {
+	t.Parallel()
+	srv := startServers(t, rmqtest.StoppedClock())
+	srv.CreateTopic("orders", 1)
+	r := dial(t, serveLocal(t, srv), "fails")
+	r.send("orders", "a book")
+	got := r.take("orders", "billing")
+	require.Len(t, got, 1)
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ViewMessageByID), Refuse: int(protocol.SystemBusy), Times: 1})
+	for _, want := range []v2.Code{v2.Code_TOO_MANY_REQUESTS, v2.Code_OK} {
+		resp, err := r.ForwardMessageToDeadLetterQueue(r.ctx(), &v2.ForwardMessageToDeadLetterQueueRequest{
+			Topic: resource("orders"), Group: resource("billing"), ReceiptHandle: got[0].GetSystemProperties().GetReceiptHandle(),
+		})
+		require.NoError(t, err)
+		require.Equal(t, want, resp.GetStatus().GetCode(), resp.GetStatus().GetMessage())
+	}
+	require.Len(t, srv.Messages("%DLQ%billing"), 1)
+}
