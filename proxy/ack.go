@@ -173,9 +173,9 @@ func (s *Server) forwardToDLQ(ctx context.Context, c *client, topic, group strin
 // checkRecord rejects a receipt whose commit log offset points to no message, or to a different one. Other errors keep their
 // code, because the C++ client does not retry after INVALID_RECEIPT_HANDLE.
 func (s *Server) checkRecord(ctx context.Context, c *client, topic, group string, r *receipt) error {
-	resp, err := rpc.Check(request(asServer(ctx), c, r.BrokerName, protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: r.logOffset}, nil))
-	missing := rpc.Rejected(err, protocol.SystemError)
-	if err != nil && !missing {
+	resp, err := request(asServer(ctx), c, r.BrokerName, protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: r.logOffset}, nil)
+	missing := err == nil && resp.Code == protocol.SystemError
+	if _, err := rpc.Check(resp, err); err != nil && !missing {
 		return err
 	}
 	var m message.Message
