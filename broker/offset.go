@@ -38,9 +38,9 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 		return nil, err
 	}
 	strict := req.SetZeroIfNotFound != nil && !*req.SetZeroIfNotFound
-	fromConsumer := !strict || b.isGroupMember(c, req.ConsumerGroup)
-	mayReject := fromConsumer && clientrelay.RepeatsOffsetQuery(c.Request())
-	if err := b.replication.CheckStartOffsets(); err != nil && mayReject {
+	fromConsumer := func() bool { return !strict || b.isGroupMember(c, req.ConsumerGroup) }
+	mayReject := func() bool { return fromConsumer() && clientrelay.RepeatsOffsetQuery(c.Request()) }
+	if err := b.replication.CheckStartOffsets(); err != nil && mayReject() {
 		return nil, err
 	}
 	if offset, ok := b.offsets.Query(req.ConsumerGroup, req.Topic, req.QueueID); ok && offset >= 0 {
@@ -50,10 +50,10 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 		}
 		return &storedOffset{Offset: &offset}, nil
 	}
-	if offset, ok := b.offsets.Beginning(req.ConsumerGroup, req.Topic, req.QueueID); ok && fromConsumer {
+	if offset, ok := b.offsets.Beginning(req.ConsumerGroup, req.Topic, req.QueueID); ok && fromConsumer() {
 		return &storedOffset{Offset: &offset}, nil
 	}
-	if err := b.checkRejoined(protocol.QueryConsumerOffset); err != nil && mayReject { // the master may have an offset
+	if err := b.checkRejoined(protocol.QueryConsumerOffset); err != nil && mayReject() { // the master may have an offset
 		return nil, err
 	}
 	if c.Inline() {
