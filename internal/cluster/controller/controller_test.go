@@ -298,6 +298,26 @@ func TestAReplicaTakesOverFromAMasterThatNeverStarted(t *testing.T) {
 	})
 }
 
+func TestARestartedControllerWaitsForTheMasterAfterItsFirstContactWithTheGroup(t *testing.T) {
+	withCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.startAll()
+		b := c.newGroup(1, 2, 3)
+		c.stops[0]()
+		for _, broker := range b[1:] {
+			broker.silent.Store(true)
+		}
+		c.startAll()
+		time.Sleep(time.Minute)
+		require.Equal(t, int64(1), c.master(), "no Broker of the group reaches the controller")
+
+		b[2].silent.Store(false)
+		time.Sleep(2500 * time.Millisecond)
+		require.Equal(t, int64(1), c.master(), "the master may reconnect later than its slave")
+		time.Sleep(2 * time.Second)
+		require.Equal(t, int64(2), c.master())
+	})
+}
+
 func TestMembersThatRestartOrLoseTheirStateKeepTheMaster(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.startAll()

@@ -37,7 +37,7 @@ type decision struct {
 // masterAlive reports whether the group has a master that is alive, or has not had the time to send a heartbeat.
 func (d *decision) masterAlive() bool {
 	s, seen := d.live[d.Master]
-	awaited := !seen && (d.now.Sub(d.lead.since) < defaultHeartbeatTimeout || d.live.isNew(d.now))
+	awaited := !seen && d.now.Sub(d.lead.since) < defaultHeartbeatTimeout
 	return d.Master != 0 && (s.alive || awaited || d.live.mayBeCutOff(d.Master, d.now))
 }
 

@@ -49,20 +49,22 @@ func (s session) grace() time.Duration { return s.expires.Sub(s.received) / 2 }
 // just regained contact. A failover would then interrupt a master that works. A closed connection leaves no doubt,
 // except just after the partition, when the Broker replaces it, and when those of the whole group have closed together.
 func (all sessions) mayBeCutOff(id int64, now time.Time) bool {
-	s := all[id]
+	s, seen := all[id]
+	if !seen { // this controller may have started during the partition, and a slave can reconnect before its master
+		return !all.heardBy(now.Add(-reconnectWait))
+	}
 	groupIsSilent := !s.expires.IsZero() && now.Sub(lastHeartbeat(all)) > s.grace()
 	return s.rocketd && (groupIsSilent || now.Before(s.graceEnds) || now.Sub(s.closed) < resetWindow)
 }
 
-// isNew reports whether this controller has had no contact with the group until the last seconds. It may have started
-// during a partition, after which a slave can reconnect before its master.
-func (all sessions) isNew(now time.Time) bool {
+// heardBy reports whether this controller had received a heartbeat from the group by this time.
+func (all sessions) heardBy(t time.Time) bool {
 	for _, s := range all {
-		if now.Sub(s.first) >= reconnectWait {
-			return false
+		if !s.first.After(t) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 func lastHeartbeat[K comparable](group map[K]session) (last time.Time) {
