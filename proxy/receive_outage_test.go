@@ -79,14 +79,15 @@ func TestAnOrderedMessageIsRenewedUntilAMasterConfirmsIt(t *testing.T) {
 	})
 }
 
-// changingMaster rejects the first renewal without applying it.
+// changingMaster rejects the first renewals without applying them.
 type changingMaster struct {
 	proxy.Brokers
+	rejects  int32
 	renewals atomic.Int32
 }
 
 func (b *changingMaster) Handle(ctx context.Context, broker string, who remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
-	if cmd.Code == protocol.ChangeMessageInvisibleTime && b.renewals.Add(1) == 1 {
+	if cmd.Code == protocol.ChangeMessageInvisibleTime && b.renewals.Add(1) <= b.rejects {
 		time.Sleep(10 * time.Millisecond) // virtual time
 		return &protocol.Command{Code: protocol.SystemBusy, Remark: "[REJECTREQUEST]system busy, the master of this replica group is changing"}, nil
 	}
@@ -98,7 +99,7 @@ func TestARejectedRenewalIsRepeatedWithinTheInvisibleTime(t *testing.T) {
 		srv := startServers(t)
 		srv.CreateTopic("orders", 1)
 		makeOrderedGroup(t, srv, "billing")
-		brokers := &changingMaster{Brokers: localBroker(srv)}
+		brokers := &changingMaster{Brokers: localBroker(srv), rejects: 1}
 		slow, other := dial(t, serve(t, srv, brokers), "slow"), dial(t, serveLocal(t, srv), "other")
 		slow.send("orders", "a book")
 		defer slow.listen("orders", "billing")()
@@ -107,5 +108,28 @@ func TestARejectedRenewalIsRepeatedWithinTheInvisibleTime(t *testing.T) {
 		time.Sleep(45 * time.Second)
 		require.Empty(t, other.receive("orders", "billing"), "the call waits for 20 s")
 		require.EqualValues(t, 2, brokers.renewals.Load())
+	})
+}
+
+func TestAReceiptExpiresIfNoBrokerAppliesItsRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeOrderedGroup(t, srv, "billing")
+		brokers := &changingMaster{Brokers: localBroker(srv), rejects: 1000}
+		slow, other := dial(t, serve(t, srv, brokers), "slow"), dial(t, serveLocal(t, srv), "other")
+		slow.send("orders", "a book")
+		defer slow.listen("orders", "billing")()
+		got := slow.receive("orders", "billing")
+		require.Len(t, got, 1)
+		time.Sleep(65 * time.Second)
+		require.Len(t, other.take("orders", "billing"), 1, "the invisible time of one minute has ended")
+
+		late := &v2.AckMessageEntry{ReceiptHandle: got[0].GetSystemProperties().GetReceiptHandle()}
+		resp, err := slow.AckMessage(slow.ctx(), &v2.AckMessageRequest{
+			Topic: resource("orders"), Group: resource("billing"), Entries: []*v2.AckMessageEntry{late},
+		})
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_INVALID_RECEIPT_HANDLE, resp.GetStatus().GetCode())
 	})
 }

@@ -7,13 +7,14 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/internal/model/failure"
+	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/proxy/internal/backend"
 )
@@ -153,7 +154,8 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 		h.renewed++
 		return
 	}
-	if h.current.ReviveQueue == protocol.OrderedReviveQueue && failure.Of(err) == failure.NotServed {
+	rejection, rejected := errors.AsType[*protocol.Error](err)
+	if h.current.ReviveQueue == protocol.OrderedReviveQueue && rejected && rejection.Remark == rpc.UnconfirmedRemark {
 		c.keepDue(h)
 		return
 	}

@@ -21,6 +21,9 @@ func RejectedUnread(resp *protocol.Command) bool {
 	return resp.Code == protocol.GoAway || (resp.Code == protocol.SystemBusy && failure.OfResponse(resp) == failure.NotServed)
 }
 
+// UnconfirmedRemark is the remark with which a master that may have been replaced rejects an ack or renewal after serving it.
+const UnconfirmedRemark = "[REJECTREQUEST]system busy, this Broker may no longer be the master"
+
 // ExtAwaitDisk marks a send by which a Broker passes on a message that it then drops. In every flush mode the response waits for
 // the fsync, even beyond syncFlushTimeout, because a retry would store a second copy. A failed fsync gives FLUSH_DISK_TIMEOUT.
 const ExtAwaitDisk = "awaitDisk"
