@@ -260,6 +260,20 @@ func TestARunningBrokerRecordsItsEndOffset(t *testing.T) {
 	})
 }
 
+// wrapConns wraps the connections that a Broker opens after its next start.
+func (m *liveMember) wrapConns(wrap func(net.Conn) net.Conn) {
+	m.wrapDeps = func(deps *Deps) {
+		dial := deps.Dial
+		deps.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return wrap(conn), nil
+		}
+	}
+}
+
 // interceptedConn lets a test take a request off the wire. The connection breaks then.
 type interceptedConn struct {
 	net.Conn
@@ -280,22 +294,15 @@ func TestADelayedSyncStateSetChangeLosesNothing(t *testing.T) {
 		var delaying atomic.Bool
 		delaying.Store(true)
 		g := newControlledGroup(t, 2, func(g *memberGroup) {
-			g.members[0].wrapDeps = func(deps *Deps) {
-				dial := deps.Dial
-				deps.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					conn, err := dial(ctx, network, addr)
-					if err != nil {
-						return nil, err
+			g.members[0].wrapConns(func(conn net.Conn) net.Conn {
+				return &interceptedConn{conn, func(frame []byte) bool {
+					if !delaying.Load() || !bytes.Contains(frame, []byte(`"code":1001`)) {
+						return false
 					}
-					return &interceptedConn{conn, func(frame []byte) bool {
-						if !delaying.Load() || !bytes.Contains(frame, []byte(`"code":1001`)) {
-							return false
-						}
-						delayed.CompareAndSwap(nil, new(bytes.Clone(frame)))
-						return true
-					}}, nil
-				}
-			}
+					delayed.CompareAndSwap(nil, new(bytes.Clone(frame)))
+					return true
+				}}
+			})
 		})
 		master, slave := g.members[0], g.members[1]
 		testkit.Eventually(t, func() bool { return delayed.Load() != nil }, "the master adds its slave")

@@ -3,15 +3,17 @@
 package broker
 
 import (
-	"context"
 	"errors"
+	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
@@ -124,6 +126,10 @@ func TestAMasterThatMayBeReplacedGrantsNoLeases(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(start), 100*time.Millisecond, "the C++ client retries at once")
 		require.ErrorContains(t, lock, "may have been replaced as master")
 		require.ErrorContains(t, orderedPop, "may have been replaced as master")
+		rejections := master.current.Load().accounting.Diagnosis.Report().Rejections
+		require.True(t, slices.ContainsFunc(rejections, func(r diagnostics.Rejection) bool {
+			return r.Kind == diagnostics.RejectedLock && r.Group == "G"
+		}), "doctor can name the consumer group: %v", rejections)
 		g.mustAdmin(master, protocol.UnlockBatchMQ, "", `{"consumerGroup":"G","clientId":"x","mqSet":[{"topic":"T"}]}`)
 		g.mustAdmin(master, protocol.PopMessage, popFields("T", "consumerGroup=unordered"), "")
 
@@ -175,6 +181,22 @@ func TestAReplacedMasterRejectsTheAcksAndRenewalsOfLiteMessages(t *testing.T) {
 }
 
 func TestAnOrderedAckNeedsNoInSyncReplicas(t *testing.T) {
+	testOrderedAcksWithoutReplicas(t, func(r protocol.PopReceipt) *protocol.Command {
+		req := remotingtest.Request(protocol.AckMessage, ackFields("T", r), "")
+		req.SetField("extraInfo", r.String())
+		return req
+	})
+}
+
+func TestAnOrderedBatchAckNeedsNoInSyncReplicas(t *testing.T) {
+	testOrderedAcksWithoutReplicas(t, func(r protocol.PopReceipt) *protocol.Command {
+		return remotingtest.Request(protocol.BatchAckMessage, "", fmt.Sprintf(
+			`{"acks":[{"b":"AQ==","c":"G","it":%d,"pt":%d,"q":0,"r":"0","rq":%d,"so":%d,"t":"T"}],"brokerName":"broker-a"}`,
+			r.InvisibleMs, r.PopTimeMs, r.ReviveQueue, r.Offset))
+	})
+}
+
+func testOrderedAcksWithoutReplicas(t *testing.T, ackRequest func(protocol.PopReceipt) *protocol.Command) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newControlledGroup(t, 2)
 		master, slave := g.members[0], g.members[1]
@@ -185,9 +207,7 @@ func TestAnOrderedAckNeedsNoInSyncReplicas(t *testing.T) {
 		_, receipts := popped(t, resp)
 		require.Len(t, receipts, 2)
 		ack := func(r protocol.PopReceipt) error {
-			req := remotingtest.Request(protocol.AckMessage, ackFields("T", r), "")
-			req.SetField("extraInfo", r.String())
-			_, err := g.call(master, req)
+			_, err := g.call(master, ackRequest(r))
 			return err
 		}
 		slave.stop()
@@ -230,16 +250,7 @@ func TestAnIdleMasterStopsGrantingLeasesBeforeItCanBeReplaced(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		var muted atomic.Bool
 		g := newControlledGroup(t, 2, func(g *memberGroup) {
-			g.members[1].wrapDeps = func(deps *Deps) {
-				dial := deps.Dial
-				deps.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					conn, err := dial(ctx, network, addr)
-					if err != nil {
-						return nil, err
-					}
-					return mutedConn{conn, &muted}, nil
-				}
-			}
+			g.members[1].wrapConns(func(conn net.Conn) net.Conn { return mutedConn{conn, &muted} })
 		})
 		g.awaitSyncStateSet(1, 2)
 		time.Sleep(time.Minute)
