@@ -3,6 +3,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 )
 
@@ -160,6 +162,43 @@ func TestAReplacedMasterGrantsNoLocksWhateverItsPollInterval(t *testing.T) {
 		require.NoError(t, g.lockQueue(slave))
 		require.ErrorContains(t, g.lockQueue(master), "may have been replaced as master")
 		g.partition(nil)
+	})
+}
+
+// After an unclean election the former master has no in-sync slave whose silence would reveal its successor.
+func TestAMasterGrantsNoLocksOnceItKnowsOfALaterEpoch(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		lockReceived := make(chan struct{})
+		g := newControlledGroup(t, 2, func(g *memberGroup) {
+			master := g.members[0]
+			master.wrapDeps = func(deps *Deps) {
+				deps.Intercept = func(ctx context.Context, c *remoting.Call) error {
+					if c.Request().Code == protocol.LockBatchMQ && !master.current.Load().replication.Deposed() {
+						close(lockReceived)
+						for !master.current.Load().replication.Deposed() && ctx.Err() == nil {
+							time.Sleep(time.Millisecond)
+						}
+					}
+					return nil
+				}
+			}
+		})
+		master, slave := g.members[0], g.members[1]
+		_, err := g.callController(remotingtest.Request(protocol.UpdateControllerConfig, "", "enableElectUncleanMaster=true"))
+		require.NoError(t, err)
+		g.awaitSyncStateSet(1, 2)
+		slave.stop()
+		g.awaitSyncStateSet(1)
+		g.partition(master)
+		g.start(slave)
+		testkit.Eventually(t, func() bool { return g.send(slave, "<two>") == nil }, "the slave is elected")
+		require.NoError(t, g.lockQueue(slave))
+
+		go func() {
+			<-lockReceived
+			g.partition(nil)
+		}()
+		require.ErrorContains(t, g.lockQueue(master), "may have been replaced as master")
 	})
 }
 
