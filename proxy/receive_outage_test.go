@@ -133,3 +133,34 @@ func TestAReceiptExpiresIfNoBrokerAppliesItsRenewal(t *testing.T) {
 		require.Equal(t, v2.Code_INVALID_RECEIPT_HANDLE, resp.GetStatus().GetCode())
 	})
 }
+
+// resigningMaster applies the first renewal and rejects it. It rejects the later ones without applying them.
+type resigningMaster struct {
+	*changingMaster
+	applied atomic.Bool
+}
+
+func (b *resigningMaster) Handle(ctx context.Context, broker string, who remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
+	if cmd.Code == protocol.ChangeMessageInvisibleTime && b.applied.CompareAndSwap(false, true) {
+		return unconfirmedRenewals{&renewalCounter{Brokers: b.Brokers}}.Handle(ctx, broker, who, cmd)
+	}
+	return b.changingMaster.Handle(ctx, broker, who, cmd)
+}
+
+func TestAReceiptStaysValidWhileAnUnconfirmedRenewalLasts(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeOrderedGroup(t, srv, "billing")
+		brokers := &resigningMaster{changingMaster: &changingMaster{Brokers: localBroker(srv), rejects: 1000}}
+		slow := dial(t, serve(t, srv, brokers), "slow")
+		slow.send("orders", "a book")
+		defer slow.listen("orders", "billing")()
+		got := slow.receive("orders", "billing")
+		require.Len(t, got, 1)
+		time.Sleep(90 * time.Second)
+		require.Greater(t, brokers.renewals.Load(), int32(5), "the Proxy repeats the renewal every 5 s")
+		slow.acknowledge("orders", "billing", got[0])
+		require.Zero(t, srv.InFlight("billing"))
+	})
+}

@@ -35,10 +35,11 @@ type heldMessage struct {
 	renewing     requestLock // locked during a renewal, so that readers wait for the new receipt
 
 	// Guarded by renewing.
-	current  receipt // the latest receipt; writers also lock client.heldMu
-	returned bool    // the message was given back to its consumer group for redelivery
-	renewed  int
-	failures int
+	current     receipt // the latest receipt; writers also lock client.heldMu
+	unconfirmed bool    // a master has applied but rejected the last renewal; writers also lock client.heldMu
+	returned    bool    // the message was given back to its consumer group for redelivery
+	renewed     int
+	failures    int
 }
 
 // hold registers a message for renewal.
@@ -118,14 +119,14 @@ func (s *Server) renewLoop(ctx context.Context) error {
 	}
 }
 
-// due returns the messages that are about to become visible.
+// due returns the messages that are about to become visible, or whose renewal is unconfirmed.
 func (c *client) due() map[string]*heldMessage {
 	soon := c.server.Clock.Now().Add(time.Duration(c.server.cfg.RenewAheadTimeMs) * time.Millisecond)
 	due := map[string]*heldMessage{}
 	c.heldMu.Lock()
 	defer c.heldMu.Unlock()
 	for handle, h := range c.held {
-		if !h.current.visibleAt().After(soon) {
+		if h.unconfirmed || !h.current.visibleAt().After(soon) {
 			due[handle] = h
 		}
 	}
@@ -148,29 +149,31 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, backend.Timeout)
 	defer cancel()
-	err := c.setHeldInvisibleTime(ctx, h, renewals[min(h.renewed, len(renewals)-1)])
-	if err == nil {
+	asked, invisible := s.Clock.Now(), renewals[min(h.renewed, len(renewals)-1)]
+	err := c.setHeldInvisibleTime(ctx, h, invisible)
+	rejection, rejected := errors.AsType[*protocol.Error](err)
+	switch {
+	case err == nil:
 		h.failures = 0
 		h.renewed++
-		return
-	}
-	rejection, rejected := errors.AsType[*protocol.Error](err)
-	if h.current.ReviveQueue == protocol.OrderedReviveQueue && rejected && rejection.Remark == rpc.UnconfirmedRemark {
-		c.keepDue(h)
-		return
-	}
-	if h.failures++; h.failures >= maxRenewFailures {
-		c.drop(handle)
-		s.Log.Warn().Err(err).Str("topic", h.topic).Str("group", h.group).Msg("the Proxy failed to extend the invisible time of a message that is still being consumed; the message will be redelivered")
+	case rejected && rejection.Remark == rpc.UnconfirmedRemark && h.current.ReviveQueue == protocol.OrderedReviveQueue:
+		c.noteUnconfirmed(h, asked.Add(invisible))
+	case h.unconfirmed: // the receipt is valid until the applied renewal ends
+	default:
+		if h.failures++; h.failures >= maxRenewFailures {
+			c.drop(handle)
+			s.Log.Warn().Err(err).Str("topic", h.topic).Str("group", h.group).
+				Msg("the Proxy failed to extend the invisible time of a message that is still being consumed; the message will be redelivered")
+		}
 	}
 }
 
-// keepDue makes the Proxy repeat the renewal of an ordered message until a master confirms it. A master that may have been replaced
-// applies but rejects it. Giving up would redeliver messages that the client is still processing. The caller holds h.renewing.
-func (c *client) keepDue(h *heldMessage) {
+// noteUnconfirmed records the renewal of an ordered message by a master that may have been replaced. The Proxy repeats it at
+// every check, because a successor would not know of it. The caller holds h.renewing.
+func (c *client) noteUnconfirmed(h *heldMessage, visibleAt time.Time) {
 	c.heldMu.Lock()
 	defer c.heldMu.Unlock()
-	h.current.InvisibleMs = c.server.Clock.Now().UnixMilli() + c.server.cfg.RenewAheadTimeMs - h.current.PopTimeMs
+	h.current.InvisibleMs, h.unconfirmed = visibleAt.UnixMilli()-h.current.PopTimeMs, true
 }
 
 // setHeldInvisibleTime changes the invisible time of a held message. The caller holds h.renewing.
@@ -179,7 +182,7 @@ func (c *client) setHeldInvisibleTime(ctx context.Context, h *heldMessage, invis
 	if err == nil {
 		c.heldMu.Lock()
 		defer c.heldMu.Unlock()
-		h.current = *next
+		h.current, h.unconfirmed = *next, false
 	}
 	return err
 }
@@ -189,7 +192,7 @@ func (c *client) setHeldInvisibleTime(ctx context.Context, h *heldMessage, invis
 func (s *Server) returnRenewed() {
 	var running sync.WaitGroup
 	for _, c := range s.clients.all() {
-		running.Go(func() { c.returnHeld(func(h *heldMessage) bool { return h.renewed > 0 }) })
+		running.Go(func() { c.returnHeld(func(h *heldMessage) bool { return h.renewed > 0 || h.unconfirmed }) })
 	}
 	running.Wait()
 }
