@@ -170,6 +170,11 @@ func (w *testbed) requireGroup(brokers []string, acked []sent) {
 	w.t.Helper()
 	var log []byte
 	testkit.Eventually(w.t, func() bool {
+		// Reading gigabytes at every poll would slow a Broker that is still replicating them.
+		end := w.machines[brokers[0]].logEnd()
+		if slices.ContainsFunc(brokers, func(name string) bool { return w.machines[name].logEnd() != end }) {
+			return false
+		}
 		log = w.machines[brokers[0]].log()
 		return !slices.ContainsFunc(brokers, func(name string) bool { return !bytes.Equal(w.machines[name].log(), log) })
 	}, "all Brokers have the same log")

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -223,8 +224,8 @@ func (m *machine) store() string {
 	return dir
 }
 
-// log returns the contents of the Broker's commit log, including unflushed data, without trailing zeros.
-func (m *machine) log() []byte {
+// logFiles returns the files of the Broker's commit log, sorted by name, which is the start offset.
+func (m *machine) logFiles() []string {
 	m.w.t.Helper()
 	files, err := filepath.Glob(filepath.Join(m.store(), "commitlog", "*"))
 	require.NoError(m.w.t, err)
@@ -232,8 +233,29 @@ func (m *machine) log() []byte {
 		files, err = filepath.Glob(filepath.Join(m.store(), "dledger-*", "data", "*"))
 		require.NoError(m.w.t, err)
 	}
+	return files
+}
+
+// logEnd returns the offset after the last byte of the Broker's commit log that is not zero. It reads only the last files.
+func (m *machine) logEnd() int64 {
+	m.w.t.Helper()
+	for _, file := range slices.Backward(m.logFiles()) {
+		text, err := os.ReadFile(file)
+		require.NoError(m.w.t, err)
+		if written := len(bytes.TrimRight(text, "\x00")); written > 0 {
+			start, err := strconv.ParseInt(filepath.Base(file), 10, 64)
+			require.NoError(m.w.t, err)
+			return start + int64(written)
+		}
+	}
+	return 0
+}
+
+// log returns the contents of the Broker's commit log, including unflushed data, without trailing zeros.
+func (m *machine) log() []byte {
+	m.w.t.Helper()
 	var all []byte
-	for _, file := range files { // sorted by name, which is the start offset
+	for _, file := range m.logFiles() {
 		text, err := os.ReadFile(file)
 		require.NoError(m.w.t, err)
 		all = append(all, text...)
