@@ -186,3 +186,23 @@ func TestTheStoreOfAnotherBrokerIsRejected(t *testing.T) {
 		g.requireSameLog("<one>", "<two>")
 	})
 }
+
+// A volume is mounted late, over the store that a slave has created meanwhile. In controller mode, their epoch files have no id.
+func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newControlledGroup(t, 2)
+		slave := g.members[1]
+		lineage := filepath.Join(slave.dir, "election", "lineage.json")
+		other := election.EpochFile{Log: election.ControllerLog, History: election.Epochs{{Reign: 7}}}
+		require.NoError(t, os.Rename(slave.dir, filepath.Join(t.TempDir(), "hidden")))
+		require.NoError(t, os.MkdirAll(filepath.Dir(lineage), 0o755))
+		require.NoError(t, other.Save(vfs.OS, lineage))
+
+		g.partition(slave) // it records its epochs once per connection
+		g.partition(nil)
+		testkit.Eventually(t, func() bool { return slave.logs.contains("the file was removed") }, "the Broker detects it")
+		found, err := election.ReadEpochFile(vfs.OS, lineage)
+		require.NoError(t, err)
+		require.Equal(t, other.History, found.History)
+	})
+}

@@ -185,7 +185,7 @@ func (n *node) lowerEnd(fsys vfs.FS, file *election.EpochFile, end int64) error 
 func (n *node) truncateWithBackup(s *store.Store, from int64) error {
 	end := s.Marks().Appended
 	backup := path.Join(n.ElectionDir(), fmt.Sprintf("cut-%020d-before-reign-%d", from, n.epoch.state.Reign))
-	if err := saveRange(n.FS, s, from, end, backup); err != nil {
+	if err := saveRange(s.Files(), s, from, end, backup); err != nil {
 		return fmt.Errorf("failed to back up the commit log's tail to %s before truncating it: %w", backup, err)
 	}
 	n.Log.Warn().Int64("from", from).Int64("bytes", end-from).Str("file", backup).
@@ -243,6 +243,7 @@ func (n *node) persistNonEmpty() error {
 }
 
 // persistFlushedOffset records the flushed offset. confirmed means that a message is about to be acknowledged.
+// It does not use store.Files: the offset is needed most when the last commit log file has been removed.
 func (n *node) persistFlushedOffset(confirmed bool) error {
 	file, err := n.verifyEpochFile()
 	if end := n.store.Marks().Flushed; err == nil && (end != file.End || confirmed && file.Unconfirmed) {
