@@ -164,3 +164,22 @@ func TestAReceiptStaysValidWhileAnUnconfirmedRenewalLasts(t *testing.T) {
 		require.Zero(t, srv.InFlight("billing"))
 	})
 }
+
+func TestAnUnconfirmedRenewalLastsBeyondRenewMaxTimeMillis(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeOrderedGroup(t, srv, "billing")
+		cfg := proxy.DefaultConfig()
+		cfg.RenewMaxTimeMs = 60_000
+		brokers := &resigningMaster{changingMaster: &changingMaster{Brokers: localBroker(srv), rejects: 1000}}
+		slow := dial(t, serveWith(t, srv, brokers, cfg), "slow")
+		slow.send("orders", "a book")
+		defer slow.listen("orders", "billing")()
+		got := slow.receive("orders", "billing")
+		require.Len(t, got, 1)
+		time.Sleep(90 * time.Second)
+		require.LessOrEqual(t, brokers.renewals.Load(), int32(1), "the Proxy stops renewing after a minute")
+		slow.acknowledge("orders", "billing", got[0])
+	})
+}

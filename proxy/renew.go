@@ -36,7 +36,7 @@ type heldMessage struct {
 
 	// Guarded by renewing.
 	current     receipt // the latest receipt; writers also lock client.heldMu
-	unconfirmed bool    // a master has applied but rejected the last renewal; writers also lock client.heldMu
+	unconfirmed bool    // a master has served but rejected the last renewal; writers also lock client.heldMu
 	returned    bool    // the message was given back to its consumer group for redelivery
 	renewed     int
 	failures    int
@@ -140,11 +140,11 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 	if !c.holds(handle) {
 		return
 	}
-	if s.Clock.Since(h.since) >= time.Duration(s.cfg.RenewMaxTimeMs)*time.Millisecond || !s.Clock.Now().Before(h.current.visibleAt()) {
+	if !s.Clock.Now().Before(h.current.visibleAt()) {
 		c.drop(handle) // stop renewing: the message is redelivered
 		return
 	}
-	if h.returned || h.isRevoked() {
+	if h.returned || s.Clock.Since(h.since) >= time.Duration(s.cfg.RenewMaxTimeMs)*time.Millisecond || h.isRevoked() {
 		return
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, backend.Timeout)
