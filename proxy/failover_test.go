@@ -420,8 +420,9 @@ func TestStoppingProxyWaitsBrieflyForPops(t *testing.T) {
 		require.NoError(t, err)
 		for delay, completes := range map[time.Duration]bool{500 * time.Millisecond: true, 3 * time.Second: false} {
 			b.popDelay.Store(int64(delay))
-			ctx, cancel := context.WithCancelCause(t.Context())
-			time.AfterFunc(100*time.Millisecond, func() { cancel(backend.ErrShutdown) })
+			shutdown, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(100*time.Millisecond, cancel)
+			ctx := backend.WithShutdown(shutdown, shutdown)
 			began := time.Now()
 			_, err := c.Handle(ctx, "a", peer, protocol.NewRequest(protocol.PopMessage, &protocol.PopHeader{ConsumerGroup: "g", Topic: "orders", PollMs: 20_000}))
 			require.Equal(t, completes, err == nil, err)

@@ -271,10 +271,10 @@ func longPoll[T any](ctx context.Context, r *receiveCall, code int32, h *T) (*pr
 	if r.active, terminated = r.c.consuming(); terminated && r.renew {
 		return nil, errNoMessage
 	}
-	pollCtx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(r.server.shutdown, func() { cancel(backend.ErrShutdown) })()
-	defer context.AfterFunc(r.active, func() { cancel(nil) })()
+	pollCtx, cancel := context.WithCancel(backend.WithShutdown(ctx, r.server.shutdown))
+	defer cancel()
+	defer context.AfterFunc(r.server.shutdown, cancel)()
+	defer context.AfterFunc(r.active, cancel)()
 	resp, err := request(pollCtx, r.c, r.broker, code, h, nil)
 	if err != nil && ctx.Err() == nil && (errors.Is(err, context.Canceled) || r.active.Err() != nil) {
 		return nil, errNoMessage

@@ -71,7 +71,7 @@ type Server struct {
 
 	tasks         sync.WaitGroup  // work that outlives the call that started it
 	shutdown      context.Context // canceled when shutdown begins
-	beginShutdown context.CancelCauseFunc
+	beginShutdown context.CancelFunc
 	stopped       chan struct{}
 }
 
@@ -119,7 +119,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		failedBrokers: ttlcache.New[string, struct{}](wall, avoidFailedBrokerFor, maxFailedBrokers), liteAdds: cfg.liteLimiter(),
 		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 	}
-	s.shutdown, s.beginShutdown = context.WithCancelCause(context.Background())
+	s.shutdown, s.beginShutdown = context.WithCancel(context.Background())
 	s.delayLevels, _ = cfg.delayLevels() // Validate has reported the error
 	s.decompressions = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
 	s.rejections = s.newRecorder()
@@ -192,7 +192,7 @@ func (s *Server) beginCall(ctx context.Context, call *tap.Info) (context.Context
 // stop ends long polls and streams, waits up to drainTimeout for responses to be written, and closes connections.
 func (s *Server) stop() {
 	defer close(s.stopped)
-	s.beginShutdown(backend.ErrShutdown)
+	s.beginShutdown()
 	force := wall.AfterFunc(drainTimeout, s.grpc().Stop)
 	defer force.Stop()
 	s.grpc().GracefulStop()

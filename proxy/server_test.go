@@ -5,9 +5,11 @@
 package proxy_test
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -87,5 +89,23 @@ func TestIdleConnectionDoesNotBlockShutdown(t *testing.T) {
 			stopped.Store(true)
 		}()
 		srv.WaitFor("the stop", stopped.Load)
+	})
+}
+
+// A cluster-mode Proxy keeps a POP open after its call has ended, so that it can return the messages.
+func TestThePopOfAnEndedCallDoesNotBlockShutdown(t *testing.T) {
+	bothModes(t, func(t *testing.T, srv *rmqtest.Server, brokers *watched) {
+		endpoint, stop := serveUntil(t, srv, brokers, proxy.DefaultConfig())
+		r := dial(t, endpoint, "gone")
+		defer r.listen("orders", "billing")()
+		call, endCall := context.WithCancel(r.ctx())
+		r.poll(call, "orders", "billing")
+		srv.WaitFor("the pop", func() bool { return brokers.pops.Load() == 1 })
+		synctest.Wait()
+		endCall()
+		synctest.Wait()
+		began := time.Now()
+		stop()
+		require.Less(t, time.Since(began), 2*time.Second)
 	})
 }

@@ -46,8 +46,12 @@ const popGrace = time.Second
 // has stalled still serves it, and after a timeout its messages would stay invisible.
 const immediatePopTimeout = 20*time.Second + Timeout
 
-// ErrShutdown is the cancellation cause that also aborts POP requests, which otherwise outlive their context.
-var ErrShutdown = errors.New("proxy: the server is shutting down")
+type shutdownKey struct{}
+
+// WithShutdown returns a context whose POP requests, which outlive it, are aborted popGrace after shutdown has ended.
+func WithShutdown(ctx, shutdown context.Context) context.Context {
+	return context.WithValue(ctx, shutdownKey{}, shutdown)
+}
 
 var wall = clockwork.NewRealClock()
 
@@ -193,18 +197,26 @@ func requestContext(ctx context.Context, req *protocol.Command, abandoned func()
 		timeout = immediatePopTimeout
 	}
 	detached, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), wall, timeout)
-	unwatch := context.AfterFunc(ctx, func() {
-		switch cause := context.Cause(ctx); {
-		case errors.Is(cause, errMasterReplaced):
+	unwatchMaster := context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), errMasterReplaced) {
 			cancel()
-		case errors.Is(cause, ErrShutdown):
-			if run.Sleep(detached, wall, popGrace); detached.Err() == nil {
-				cancel()
-				abandoned()
-			}
 		}
 	})
-	return detached, func() { unwatch(); cancel() }
+	shutdown, ok := ctx.Value(shutdownKey{}).(context.Context)
+	if !ok {
+		shutdown = context.Background()
+	}
+	unwatchShutdown := context.AfterFunc(shutdown, func() {
+		if run.Sleep(detached, wall, popGrace); detached.Err() == nil {
+			cancel()
+			abandoned()
+		}
+	})
+	return detached, func() {
+		unwatchMaster()
+		unwatchShutdown()
+		cancel()
+	}
 }
 
 // clientFor returns the Broker connections of a client: shared ones until it registers with a Broker, then its own.
