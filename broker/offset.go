@@ -67,6 +67,7 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 	default:
 		c.SetStatus(protocol.QueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 	}
+	b.positions.NoteNoOffset(c.PeerID(), req.ConsumerGroup, req.Topic, req.QueueID)
 	return &storedOffset{}, nil
 }
 

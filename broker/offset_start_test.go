@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
@@ -135,6 +136,31 @@ func TestConsumersWithoutAStartOffset(t *testing.T) {
 		require.Equal(t, protocol.QueryNotFound, w.call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=0", "").Code, change[1])
 		require.Equal(t, protocol.Success, w.call(protocol.UnregisterClient, "clientID=cid consumerGroup=G", "").Code)
 	}
+}
+
+// A lite pull consumer requests the max offset once its offset query has found nothing.
+func TestAPullConsumerStartsWhereTheQueueEndedAtItsOffsetQuery(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		b := newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), func(c *Config) { c.AccessMessageInMemoryMaxRatio = 0 })
+		member, tool := dial(t, b, "10911"), dial(t, b, "10911")
+		tool.makeTopic(2)
+		tool.sendTo(1)
+		heartbeat := strings.Replace(heartbeatBody("cid", "G", 0, false, "T"), protocol.ConsumePassively, protocol.ConsumeActively, 1)
+		member.mustServe(protocol.HeartBeat, "", heartbeat)
+		require.Equal(t, "0", member.startOffset(protocol.ConsumeFromLastOffset, 0), "an empty queue")
+		require.Equal(t, "1", member.startOffset(protocol.ConsumeFromLastOffset, 1), "an old queue")
+
+		maxOffset := func() int64 {
+			return number(t, member.mustServe(protocol.GetMaxOffset, "topic=T queueId=1", ""), "offset")
+		}
+		require.EqualValues(t, 2, maxOffset(), "the second request")
+		require.Equal(t, "3", tool.startOffset(protocol.ConsumeFromLastOffset, 1), "a client outside the group")
+
+		require.Equal(t, protocol.QueryNotFound, member.call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=1", "").Code)
+		tool.sendTo(1)
+		time.Sleep(2 * time.Second)
+		require.EqualValues(t, 4, maxOffset(), "a later request by the application")
+	})
 }
 
 func TestConsumeFromTimestampGetsNoDefaultOffset(t *testing.T) {

@@ -50,7 +50,8 @@ var clientLedger = []Entry{
 	{"filter-file", "filter", Deliberate, "An unreadable entry in consumerFilter.json is dropped with a warning. Apache RocketMQ drops the whole file.", "The other consumer groups keep their filters.", nil},
 	{"offset-at-subscription", "offsets", Deliberate,
 		"A new push consumer group that starts at the latest offset starts where each queue ended at its first heartbeat, and at the beginning " +
-			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. Apache RocketMQ uses " +
+			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. A subscribed pull " +
+			"consumer's first GET_MAX_OFFSET within 1 s of QUERY_NOT_FOUND gets the end at that response. Apache RocketMQ uses " +
 			"the end at the time of the query (docs/reference/migration.md#where-consumers-start).",
 		"Messages sent between a group's subscription and its first offset query would be lost.", nil},
 	{"offset-in-memory", "offsets", Deliberate,

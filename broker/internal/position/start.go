@@ -2,7 +2,8 @@
 
 // start.go: start offsets. A push consumer without an offset requests the end of the queue and starts there, so it
 // would miss the messages that arrived between its subscription and that request. The Broker therefore records the end
-// at subscription time: per group in clustering mode, and per connection for broadcast consumers.
+// at subscription time: per group in clustering mode, and per connection for broadcast consumers. For a lite pull consumer,
+// it records the end when the query for the group's offset finds none.
 // Deviation: Java records nothing.
 
 package position
@@ -19,6 +20,7 @@ import (
 
 const (
 	broadcastStartTTL  = 90 * time.Second // how long a start offset is kept; clients look for new topics every 30 s
+	pullStartTTL       = time.Second      // the same for pull consumers, which request it at once or not at all
 	maxBroadcastStarts = 1 << 18          // the most start offsets kept; further consumers start at the queue's end
 )
 
@@ -158,7 +160,19 @@ func (t *Tracker) QueuesAdded(name string, from int32, existed bool) {
 	}
 }
 
-// MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for a broadcast consumer's first request, its start offset.
+// NoteNoOffset records the start offset of a pull consumer whose offset query has found none, and whose library now requests
+// the end of the queue.
+func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32) {
+	info, ok := t.deps.Consumers.Group(group)
+	if !ok || info.ConsumeType() != protocol.ConsumeActively || !startsAtEnd(info.ConsumeFromWhere(), topic) || info.ClientID(peerID) == "" {
+		return
+	}
+	if sub, subscribed := info.Subscription(topic); subscribed && len(topic) <= maxNameBytes {
+		t.starts.addFor(pullStartTTL, peerQueue{peerID, sub.Topic, queueID}, t.queueEnd(topic, queueID), t.deps.Clock.Now())
+	}
+}
+
+// MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for the first request of a broadcast or pull consumer, its start offset.
 func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
 	offset, ok := t.starts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
 	if !ok {
@@ -203,13 +217,18 @@ type broadcastStarts struct {
 }
 
 func (s *broadcastStarts) add(key peerQueue, offset int64, now time.Time) {
+	s.addFor(broadcastStartTTL, key, offset, now)
+}
+
+// addFor adds an offset that expires after ttl, unless the key has one that is still valid.
+func (s *broadcastStarts) addFor(ttl time.Duration, key peerQueue, offset int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.entries == nil {
 		s.entries = map[peerQueue]broadcastStart{}
 	}
-	if _, ok := s.entries[key]; !ok && len(s.entries) < maxBroadcastStarts {
-		s.entries[key] = broadcastStart{offset, now.Add(broadcastStartTTL)}
+	if now.After(s.entries[key].expires) && len(s.entries) < maxBroadcastStarts {
+		s.entries[key] = broadcastStart{offset, now.Add(ttl)}
 	}
 }
 
