@@ -193,16 +193,17 @@ func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
 		g := newControlledGroup(t, 2)
 		slave := g.members[1]
 		lineage := filepath.Join(slave.dir, "election", "lineage.json")
-		other := election.EpochFile{Log: election.ControllerLog, History: election.Epochs{{Reign: 7}}}
+		other := election.EpochFile{Log: election.ControllerLog, End: 1 << 30, History: election.Epochs{{Reign: 7}}}
 		require.NoError(t, os.Rename(slave.dir, filepath.Join(t.TempDir(), "hidden")))
 		require.NoError(t, os.MkdirAll(filepath.Dir(lineage), 0o755))
 		require.NoError(t, other.Save(vfs.OS, lineage))
+		require.NoError(t, os.WriteFile(filepath.Join(slave.dir, "lock"), []byte("lock"), 0o644))
 
 		g.partition(slave) // it records its epochs once per connection
 		g.partition(nil)
-		testkit.Eventually(t, func() bool { return slave.logs.contains("the file was removed") }, "the Broker detects it")
+		testkit.Eventually(t, func() bool { return slave.logs.contains("restarting the Broker") }, "the Broker stops, and would record its end offset")
 		found, err := election.ReadEpochFile(vfs.OS, lineage)
 		require.NoError(t, err)
-		require.Equal(t, other.History, found.History)
+		require.Equal(t, other, found)
 	})
 }

@@ -58,6 +58,13 @@ func (s *Store) verifyMount() error {
 	return nil // the lock file is unchanged, or its state cannot be determined
 }
 
+// Replaced reports whether the data directory is now that of another store, as after a volume was mounted over it. Unlike
+// CheckMounted, it ignores the commit log, which may have lost a file or be on another volume.
+func (s *Store) Replaced() bool {
+	now, err := s.deps.FS.Stat(path.Join(s.root, lockName))
+	return err == nil && now.ID != s.lockID
+}
+
 // checkNoSegments is called before the first segment is created. It fails if segments exist, which means that another
 // store's volume was mounted over this directory.
 func (l *commitLog) checkNoSegments() error {

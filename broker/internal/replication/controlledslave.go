@@ -184,7 +184,7 @@ func (c *controlledSlave) accept(ctx context.Context, epochs election.Epochs) (s
 			return mismatch
 		}
 		file.TruncateAt = &from
-		return file.Save(c.store.Files(), c.epochFile())
+		return file.Save(c.FS, c.epochFile())
 	}); err != nil {
 		return 0, err
 	}
@@ -288,7 +288,7 @@ func (c *controlledSlave) flushAndRecordEpochs(ctx context.Context) error {
 	}
 	err := c.updateEpochFile(func(file *election.EpochFile) error {
 		file.Rejoining, file.Unconfirmed = false, false
-		return c.controller.saveHistory(c.store.Files(), file, history)
+		return c.controller.saveHistory(c.FS, file, history)
 	})
 	c.recorded = err == nil
 	return err

@@ -219,7 +219,7 @@ func saveRange(fsys vfs.FS, s *store.Store, from, end int64, name string) error 
 // mounted over it. That detects the loss even if the Broker has nothing to write.
 func (n *node) verifyEpochFile() (election.EpochFile, error) {
 	file, err := n.readEpochFile()
-	if err == nil && file.Log != n.epoch.self.Log {
+	if err == nil && (file.Log != n.epoch.self.Log || n.store.Replaced()) { // in controller mode, all epoch files have the same Log
 		err = fmt.Errorf("%s is not the file that this Broker wrote: its store has been removed or replaced", n.epochFile())
 	}
 	if err != nil {
@@ -243,7 +243,6 @@ func (n *node) persistNonEmpty() error {
 }
 
 // persistFlushedOffset records the flushed offset. confirmed means that a message is about to be acknowledged.
-// It does not use store.Files: the offset is needed most when the last commit log file has been removed.
 func (n *node) persistFlushedOffset(confirmed bool) error {
 	file, err := n.verifyEpochFile()
 	if end := n.store.Marks().Flushed; err == nil && (end != file.End || confirmed && file.Unconfirmed) {

@@ -168,7 +168,7 @@ func (n *node) dropFiller(recordEnd int64) error {
 		if len(file.History) > 0 && (n.isRaftGroup() || file.History.Last() == n.epoch.state.Reign) {
 			return nil
 		}
-		if err := n.lowerEnd(n.store.Files(), file, recordEnd); err != nil {
+		if err := n.lowerEnd(n.FS, file, recordEnd); err != nil {
 			return err
 		}
 		return n.store.TruncateTo(recordEnd)

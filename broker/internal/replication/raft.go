@@ -217,5 +217,5 @@ func (s *slave) connectElected(ctx context.Context) (start int64, err error) {
 		return 0, fmt.Errorf("this Broker has seen epoch %d and does not replicate from the master of an earlier one", known)
 	}
 	file.History = s.epoch.state.History
-	return start, file.Save(s.store.Files(), s.epochFile())
+	return start, file.Save(s.FS, s.epochFile())
 }
