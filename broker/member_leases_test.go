@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/model/failure"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -212,9 +213,14 @@ func TestAReplacedMasterRejectsTheAcksAndRenewalsOfLiteMessages(t *testing.T) {
 		m.g.partition(m.master)
 		time.Sleep(7 * time.Second)
 		require.Contains(t, x.call(x.popRequest("")).Remark, "may have been replaced as master")
-		for _, code := range []int32{protocol.ChangeMessageInvisibleTime, protocol.AckMessage} {
-			require.Contains(t, x.call(remotingtest.Request(code, x.about(held[0])+" invisibleTime=300000", "")).Remark, "may no longer be the master")
+		causeOf := func(code int32) failure.Cause {
+			resp := x.call(remotingtest.Request(code, x.about(held[0])+" invisibleTime=300000 "+protocol.ExtForClient+"=true", ""))
+			require.Contains(t, resp.Remark, "may no longer be the master")
+			return failure.OfResponse(resp)
 		}
+		require.Equal(t, failure.Unconfirmed, causeOf(protocol.ChangeMessageInvisibleTime))
+		require.Equal(t, failure.Unconfirmed, causeOf(protocol.AckMessage))
+		require.Equal(t, failure.NotServed, causeOf(protocol.ChangeMessageInvisibleTime), "the message has been acknowledged, so nothing is renewed")
 		m.g.partition(nil)
 	})
 }

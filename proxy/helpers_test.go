@@ -8,6 +8,7 @@ import (
 	"context"
 	"flag"
 	"net"
+	"reflect"
 	"os"
 	"sync"
 	"testing"
@@ -111,7 +112,10 @@ func runProxy(t testing.TB, srv *rmqtest.Server, deps proxy.Deps, cfg proxy.Conf
 	require.NoError(t, err)
 	cfg.GrpcServerPort = int32(l.Addr().(*net.TCPAddr).Port)
 	parts := testparts.Of(srv)
-	deps.Clock, deps.Log = parts.Clock, parts.Log
+	deps.Clock = parts.Clock
+	if reflect.ValueOf(deps.Log).IsZero() {
+		deps.Log = parts.Log
+	}
 	server, err := proxy.New(cfg, deps)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -9,11 +9,14 @@ import (
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/model/failure"
+	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/proxy"
+	"rocketd/proxy/internal/backend"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
 )
@@ -46,13 +49,19 @@ func TestAConsumerOfAReplacedMasterDoesNotRetryInABusyLoop(t *testing.T) {
 	})
 }
 
+func unconfirmedResponse() *protocol.Command {
+	resp := &protocol.Command{Code: protocol.SystemBusy, Remark: "[REJECTREQUEST]system busy, this Broker may no longer be the master"}
+	resp.SetField(failure.Field, string(failure.Unconfirmed))
+	return resp
+}
+
 // unconfirmedRenewals applies renewals and rejects them, as a master does that may have been replaced.
 type unconfirmedRenewals struct{ *renewalCounter }
 
 func (b unconfirmedRenewals) Handle(ctx context.Context, broker string, who remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
 	resp, err := b.renewalCounter.Handle(ctx, broker, who, cmd)
 	if cmd.Code == protocol.ChangeMessageInvisibleTime {
-		return &protocol.Command{Code: protocol.SystemBusy, Remark: "[REJECTREQUEST]system busy, this Broker may no longer be the master"}, nil
+		return unconfirmedResponse(), nil
 	}
 	return resp, err
 }
@@ -181,5 +190,48 @@ func TestAnUnconfirmedRenewalLastsBeyondRenewMaxTimeMillis(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		require.LessOrEqual(t, brokers.renewals.Load(), int32(1), "the Proxy stops renewing after a minute")
 		slow.acknowledge("orders", "billing", got[0])
+	})
+}
+
+func TestTheEndOfAnUnconfirmedRenewalIsLogged(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		makeOrderedGroup(t, srv, "billing")
+		brokers := &resigningMaster{changingMaster: &changingMaster{Brokers: localBroker(srv), rejects: 1000}}
+		var log testkit.LogBuffer
+		endpoint, _ := runProxy(t, srv, proxy.Deps{Brokers: brokers, Log: zerolog.New(&log)}, proxy.DefaultConfig())
+		slow := dial(t, endpoint, "slow")
+		slow.send("orders", "a book")
+		defer slow.listen("orders", "billing")()
+		require.Len(t, slow.receive("orders", "billing"), 1)
+		time.Sleep(90 * time.Second)
+		require.NotContains(t, log.String(), "will be redelivered")
+		time.Sleep(25 * time.Second)
+		require.Regexp(t, "the master of this replica group is changing.*will be redelivered", log.String())
+	})
+}
+
+func TestARetryDoesNotHideAnUnconfirmedRenewal(t *testing.T) {
+	withScriptedCluster(t, func(t *testing.T, c *scriptedCluster) {
+		c.startBroker("a", "a:1", 0)
+		c.startBroker("a", "a:2", 2)
+		forward := func(retried *protocol.Command, err error) *protocol.Command {
+			attempts := 0
+			call := func(context.Context, *protocol.Command) (*protocol.Command, error) {
+				if attempts++; attempts == 1 {
+					return unconfirmedResponse(), nil
+				}
+				return retried, err
+			}
+			resp, failed := c.Forward(t.Context(), "a", &protocol.Command{Code: protocol.ChangeMessageInvisibleTime},
+				func(context.Context) (string, backend.CallFunc, error) { return "a:1", call, nil })
+			require.NoError(t, failed)
+			require.Greater(t, attempts, 1)
+			return resp
+		}
+		require.Equal(t, protocol.Success, forward(&protocol.Command{}, nil).Code, "a master has confirmed it")
+		require.Equal(t, unconfirmedResponse(), forward(nil, remoting.ErrClosed))
+		require.Equal(t, unconfirmedResponse(), forward(&protocol.Command{Code: protocol.SystemBusy, Remark: "[REJECTREQUEST]system busy"}, nil))
 	})
 }

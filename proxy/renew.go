@@ -7,15 +7,13 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"sync"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/internal/model/rpc"
-	"rocketd/protocol"
+	"rocketd/internal/model/failure"
 	"rocketd/proxy/internal/backend"
 )
 
@@ -36,10 +34,11 @@ type heldMessage struct {
 
 	// Guarded by renewing.
 	current     receipt // the latest receipt; writers also lock client.heldMu
-	unconfirmed bool    // a master has served but rejected the last renewal; writers also lock client.heldMu
+	unconfirmed bool    // a master has applied a renewal, and none has confirmed it; writers also lock client.heldMu
 	returned    bool    // the message was given back to its consumer group for redelivery
 	renewed     int
 	failures    int
+	lastErr     error // of the last renewal
 }
 
 // hold registers a message for renewal.
@@ -141,7 +140,7 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 		return
 	}
 	if !s.Clock.Now().Before(h.current.visibleAt()) {
-		c.drop(handle) // stop renewing: the message is redelivered
+		c.stopRenewing(handle, h)
 		return
 	}
 	if h.returned || s.Clock.Since(h.since) >= time.Duration(s.cfg.RenewMaxTimeMs)*time.Millisecond || h.isRevoked() {
@@ -150,21 +149,27 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, backend.Timeout)
 	defer cancel()
 	asked, invisible := s.Clock.Now(), renewals[min(h.renewed, len(renewals)-1)]
-	err := c.setHeldInvisibleTime(ctx, h, invisible)
-	rejection, rejected := errors.AsType[*protocol.Error](err)
+	h.lastErr = c.setHeldInvisibleTime(ctx, h, invisible)
 	switch {
-	case err == nil:
+	case h.lastErr == nil:
 		h.failures = 0
 		h.renewed++
-	case rejected && rejection.Remark == rpc.UnconfirmedRemark && h.current.ReviveQueue == protocol.OrderedReviveQueue:
+	case failure.Of(h.lastErr) == failure.Unconfirmed:
 		c.noteUnconfirmed(h, asked.Add(invisible))
 	case h.unconfirmed: // the receipt is valid until the applied renewal ends
 	default:
 		if h.failures++; h.failures >= maxRenewFailures {
-			c.drop(handle)
-			s.Log.Warn().Err(err).Str("topic", h.topic).Str("group", h.group).
-				Msg("the Proxy failed to extend the invisible time of a message that is still being consumed; the message will be redelivered")
+			c.stopRenewing(handle, h)
 		}
+	}
+}
+
+// stopRenewing forgets a message that will be redelivered, and warns if a failed renewal is the reason.
+func (c *client) stopRenewing(handle string, h *heldMessage) {
+	c.drop(handle)
+	if h.lastErr != nil && !h.returned {
+		c.server.Log.Warn().Err(h.lastErr).Str("topic", h.topic).Str("group", h.group).
+			Msg("the Proxy failed to extend the invisible time of a message that is still being consumed; the message will be redelivered")
 	}
 }
 

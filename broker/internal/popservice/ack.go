@@ -55,7 +55,11 @@ func (s *Service) confirm(applied bool, err error) error {
 	rejection, rejected := errors.AsType[*protocol.Error](err)
 	unknown := (err == nil && !applied) || (rejected && rejection.Code == protocol.NoMessage)
 	if s.Role.MayHaveSuccessor() || (unknown && s.Role.CheckStillMaster() != nil) {
-		return failure.NotServed.Errorf(protocol.SystemBusy, rpc.UnconfirmedRemark)
+		cause := failure.NotServed
+		if applied && err == nil {
+			cause = failure.Unconfirmed
+		}
+		return cause.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy, this Broker may no longer be the master")
 	}
 	return err
 }

@@ -169,7 +169,7 @@ func causeOf(code int32, cause failure.Cause, admitted bool) string {
 		return CauseDiskFull
 	case failure.Replicas:
 		return CauseReplicas
-	case failure.NotServed:
+	case failure.NotServed, failure.Unconfirmed:
 		return CauseUnavailable
 	case failure.OtherBroker: // a slave with another brokerName gets SYSTEM_BUSY
 		return CauseOther

@@ -21,6 +21,7 @@ const (
 	Unspecified Cause = "unspecified" // the response code is all that is known
 
 	NotServed       Cause = "not-served"       // the Broker is a slave or is changing its role; the request can be repeated at the master
+	Unconfirmed     Cause = "unconfirmed"      // a master that may have been replaced has applied an ordered ack or renewal; it can be repeated
 	OtherBroker     Cause = "other-broker"     // the request names another Broker
 	DuplicateMaster Cause = "duplicate-master" // another master is registered with the broker name
 	Replicas        Cause = "replicas"         // too few replicas are in sync, or the quorum is lost

@@ -16,13 +16,9 @@ func (e NotSentError) Error() string { return e.Err.Error() }
 func (e NotSentError) Unwrap() error { return e.Err }
 
 // RejectedUnread reports whether a Broker has rejected a request before serving it, as a slave or a stopping Broker does.
-// A master that may have been replaced rejects ordered acks and renewals in the same way, although it has applied them.
 func RejectedUnread(resp *protocol.Command) bool {
 	return resp.Code == protocol.GoAway || (resp.Code == protocol.SystemBusy && failure.OfResponse(resp) == failure.NotServed)
 }
-
-// UnconfirmedRemark is the remark with which a master that may have been replaced rejects an ack or renewal after serving it.
-const UnconfirmedRemark = "[REJECTREQUEST]system busy, this Broker may no longer be the master"
 
 // ExtAwaitDisk marks a send by which a Broker passes on a message that it then drops. In every flush mode the response waits for
 // the fsync, even beyond syncFlushTimeout, because a retry would store a second copy. A failed fsync gives FLUSH_DISK_TIMEOUT.

@@ -17,6 +17,7 @@ import (
 
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
+	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -119,11 +120,13 @@ type CallFunc = func(ctx context.Context, req *protocol.Command) (*protocol.Comm
 type ConnectFunc = func(ctx context.Context) (addr string, call CallFunc, err error)
 
 // Forward sends a request to a Broker name, and again after a failover if that cannot duplicate it. It does not modify req.
+// If a master has applied the request without confirming it, and no later attempt is served, that master's response is returned.
 func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Command, connect ConnectFunc) (*protocol.Command, error) {
 	if cl.known.all() == nil {
 		_, _ = cl.Brokers(ctx) // connect reports the error
 	}
 	began, next := wall.Now(), req
+	var unconfirmed *protocol.Command
 	for {
 		changed, m := cl.BrokersChanged(), cl.known.replaceableMaster(broker)
 		resp, repeatable, err := cl.attempt(ctx, m, next, connect)
@@ -132,6 +135,11 @@ func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Com
 				cl.known.recordSuccess(broker)
 			}
 			return resp, nil
+		}
+		if isUnconfirmed(resp) {
+			unconfirmed = resp
+		} else if unconfirmed != nil {
+			resp, err = unconfirmed, nil
 		}
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return resp, err
@@ -187,7 +195,7 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 	if !notSent {
 		var resp *protocol.Command
 		if resp, err = call(ctx, req); err == nil {
-			return resp, resp != nil && rpc.RejectedUnread(resp), nil
+			return resp, resp != nil && (rpc.RejectedUnread(resp) || isUnconfirmed(resp)), nil
 		}
 		_, notSent = errors.AsType[rpc.NotSentError](err)
 	}
@@ -195,6 +203,10 @@ func (cl *Cluster) attempt(ctx context.Context, m *master, req *protocol.Command
 		err = errMasterReplaced
 	}
 	return nil, notSent || pollTimeField(req.Code) != "", err
+}
+
+func isUnconfirmed(resp *protocol.Command) bool {
+	return resp != nil && failure.OfResponse(resp) == failure.Unconfirmed
 }
 
 // holdTime returns for how long after its arrival a request may be sent again.
