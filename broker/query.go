@@ -135,7 +135,7 @@ func (b *Broker) searchOffset(_ context.Context, c *remoting.Call, h *protocol.S
 }
 
 // maxOffset responds with a queue's max offset. The first request of a new broadcast consumer gets the max offset from
-// the time when it subscribed, and that of a new pull consumer from its offset query. Deviation: LEDGER.md, offset-at-subscription.
+// the time when it subscribed, and that of a pull consumer gets 0 if its offset query has just found the queue empty.
 func (b *Broker) maxOffset(_ context.Context, c *remoting.Call, h *protocol.GetMaxOffsetHeader) (*protocol.GetMaxOffsetResult, error) {
 	if err := b.static.Translate(h.Topic, h.Logical, &h.QueueID); err != nil {
 		return nil, err

@@ -87,6 +87,7 @@ type Tracker struct {
 	store      Store
 	broadcasts *session.Broadcasts
 	starts     broadcastStarts
+	foundEmpty broadcastStarts // when a pull consumer's offset query has found a queue empty, in Unix ms
 	queried    broadcastStarts // the offsets that connections have recently queried, as a consumer without an offset does
 	queriedMin broadcastStarts // likewise the min offsets
 	unsaved    unsavedStarts
@@ -127,6 +128,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
 			t.starts.expire(t.deps.Clock.Now())
+			t.foundEmpty.expire(t.deps.Clock.Now())
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
 			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)

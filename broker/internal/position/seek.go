@@ -15,6 +15,7 @@ import (
 func (t *Tracker) MinOffsetQueried(peerID uint64, topic string, queueID int32, offset int64) {
 	if len(topic) <= maxNameBytes {
 		key, now := peerQueue{peerID, strings.Clone(topic), queueID}, t.deps.Clock.Now()
+		t.foundEmpty.take(key, now) // a seek validates its offset against the real end
 		t.queriedMin.take(key, now)
 		t.queriedMin.add(key, offset, now)
 	}

@@ -2,8 +2,7 @@
 
 // start.go: start offsets. A push consumer without an offset requests the end of the queue and starts there, so it
 // would miss the messages that arrived between its subscription and that request. The Broker therefore records the end
-// at subscription time: per group in clustering mode, and per connection for broadcast consumers. For a lite pull consumer,
-// it records the end when the query for the group's offset finds none.
+// at subscription time: per group in clustering mode, and per connection for broadcast consumers.
 // Deviation: Java records nothing.
 
 package position
@@ -20,7 +19,6 @@ import (
 
 const (
 	broadcastStartTTL  = 90 * time.Second // how long a start offset is kept; clients look for new topics every 30 s
-	pullStartTTL       = time.Second      // the same for pull consumers, which request it at once or not at all
 	maxBroadcastStarts = 1 << 18          // the most start offsets kept; further consumers start at the queue's end
 )
 
@@ -160,22 +158,13 @@ func (t *Tracker) QueuesAdded(name string, from int32, existed bool) {
 	}
 }
 
-// NoteNoOffset records the start offset of a pull consumer whose offset query has found none, and whose library now requests
-// the end of the queue.
-func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32) {
-	info, ok := t.deps.Consumers.Group(group)
-	if !ok || info.ConsumeType() != protocol.ConsumeActively || !startsAtEnd(info.ConsumeFromWhere(), topic) || info.ClientID(peerID) == "" {
-		return
-	}
-	if sub, subscribed := info.Subscription(topic); subscribed && len(topic) <= maxNameBytes {
-		t.starts.addFor(pullStartTTL, peerQueue{peerID, sub.Topic, queueID}, t.queueEnd(topic, queueID), t.deps.Clock.Now())
-	}
-}
-
 // MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for the first request of a broadcast or pull consumer, its start offset.
 func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
-	offset, ok := t.starts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
-	if !ok {
+	key := peerQueue{peerID, topic, queueID}
+	offset, ok := t.starts.take(key, t.deps.Clock.Now())
+	if t.takeFoundEmpty(key) {
+		offset = 0
+	} else if !ok {
 		offset = t.queueEnd(topic, queueID)
 	}
 	t.NoteQueried(peerID, topic, queueID, offset)
@@ -217,18 +206,13 @@ type broadcastStarts struct {
 }
 
 func (s *broadcastStarts) add(key peerQueue, offset int64, now time.Time) {
-	s.addFor(broadcastStartTTL, key, offset, now)
-}
-
-// addFor adds an offset that expires after ttl, unless the key has one that is still valid.
-func (s *broadcastStarts) addFor(ttl time.Duration, key peerQueue, offset int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.entries == nil {
 		s.entries = map[peerQueue]broadcastStart{}
 	}
-	if now.After(s.entries[key].expires) && len(s.entries) < maxBroadcastStarts {
-		s.entries[key] = broadcastStart{offset, now.Add(ttl)}
+	if _, ok := s.entries[key]; !ok && len(s.entries) < maxBroadcastStarts {
+		s.entries[key] = broadcastStart{offset, now.Add(broadcastStartTTL)}
 	}
 }
 
