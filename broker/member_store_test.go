@@ -189,6 +189,11 @@ func TestTheStoreOfAnotherBrokerIsRejected(t *testing.T) {
 
 // A volume is mounted late, over the store that a slave has created meanwhile. In controller mode, their epoch files have no id.
 func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
+	t.Run("with its lock file", func(t *testing.T) { testEpochFileOfAnotherStore(t, "lock") })
+	t.Run("without its lock file", func(t *testing.T) { testEpochFileOfAnotherStore(t, "lock.bak") })
+}
+
+func testEpochFileOfAnotherStore(t *testing.T, lockName string) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newControlledGroup(t, 2)
 		slave := g.members[1]
@@ -197,7 +202,7 @@ func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
 		require.NoError(t, os.Rename(slave.dir, filepath.Join(t.TempDir(), "hidden")))
 		require.NoError(t, os.MkdirAll(filepath.Dir(lineage), 0o755))
 		require.NoError(t, other.Save(vfs.OS, lineage))
-		require.NoError(t, os.WriteFile(filepath.Join(slave.dir, "lock"), []byte("lock"), 0o644))
+		require.NoError(t, os.WriteFile(filepath.Join(slave.dir, lockName), []byte("lock"), 0o644))
 
 		g.partition(slave) // it records its epochs once per connection
 		g.partition(nil)

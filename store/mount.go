@@ -59,9 +59,12 @@ func (s *Store) verifyMount() error {
 }
 
 // Replaced reports whether the data directory is now that of another store, as after a volume was mounted over it. Unlike
-// CheckMounted, it ignores the commit log, which may have lost a file or be on another volume.
+// CheckMounted, it goes by the lock file, because the commit log may have lost a file or be on another volume.
 func (s *Store) Replaced() bool {
 	now, err := s.deps.FS.Stat(path.Join(s.root, lockName))
+	if errors.Is(err, fs.ErrNotExist) { // an operator may have removed it, from this store or the other
+		return s.verifyMount() != nil
+	}
 	return err == nil && now.ID != s.lockID
 }
 
