@@ -235,3 +235,32 @@ func TestARetryDoesNotHideAnUnconfirmedRenewal(t *testing.T) {
 		require.Equal(t, unconfirmedResponse(), forward(&protocol.Command{Code: protocol.SystemBusy, Remark: "[REJECTREQUEST]system busy"}, nil))
 	})
 }
+
+// A renewal is the Proxy's own request, which a Broker does not treat as that of a client.
+func TestASeparateProxyRecognizesAnUnconfirmedRenewal(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t, rmqtest.Config("autoCreateTopicEnable", "false"))
+		for id := range int64(3) {
+			startElected(t, srv, id+1, func(_ context.Context, c *remoting.Call) error {
+				if c.Request().Code == protocol.ChangeMessageInvisibleTime {
+					return failure.Unconfirmed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy")
+				}
+				return nil
+			})
+		}
+		direct := dialRemoting(t, electedMaster, "", "")
+		testkit.Eventually(t, func() bool {
+			resp, err := direct.try(protocol.SendMessageV2, sendFields+"orders c=TBW102 d=1", "a book")
+			return err == nil && resp.Code == protocol.Success
+		}, "a master is elected")
+		direct.expect(protocol.Success, protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"billing","consumeMessageOrderly":true}`)
+		time.Sleep(time.Second) // virtual time, for the topic's registration
+
+		slow := dial(t, serveCluster(t, srv), "slow")
+		defer slow.listen("orders", "billing")()
+		got := slow.receive("orders", "billing")
+		require.Len(t, got, 1)
+		time.Sleep(90 * time.Second)
+		slow.acknowledge("orders", "billing", got[0])
+	})
+}

@@ -168,7 +168,7 @@ func (c *client) renew(ctx context.Context, handle string, h *heldMessage) {
 func (c *client) stopRenewing(handle string, h *heldMessage) {
 	c.drop(handle)
 	if h.lastErr != nil && !h.returned {
-		c.server.Log.Warn().Err(h.lastErr).Str("topic", h.topic).Str("group", h.group).
+		c.server.warnings.Warn().Err(h.lastErr).Str("topic", h.topic).Str("group", h.group).
 			Msg("the Proxy failed to extend the invisible time of a message that is still being consumed; the message will be redelivered")
 	}
 }

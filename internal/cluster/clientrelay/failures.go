@@ -161,7 +161,8 @@ func takeCause(resp *protocol.Command) failure.Cause {
 // isFromRelay reports whether a request comes from a slave, a separate Proxy or this process.
 func isFromRelay(c *remoting.Call) bool {
 	relayed, proxied := PathOf(c.Request())
-	return relayed || proxied || !IsConn(c.Peer())
+	_, requested := c.Request().Field(failure.RequestedField)
+	return relayed || proxied || requested || !IsConn(c.Peer())
 }
 
 // rejectFailedOffset keeps a client that has cached failedOffset from committing it, which would erase the group's offset.

@@ -16,6 +16,9 @@ type Cause string
 // Field has the Cause in a Broker's error response to a Proxy or a relaying slave. Clients do not get it.
 const Field = "rocketdCause"
 
+// RequestedField marks a Proxy's own request, such as a renewal, so that its error response has Field too.
+const RequestedField = "rocketdCauseRequested"
+
 // The causes other than settings.
 const (
 	Unspecified Cause = "unspecified" // the response code is all that is known

@@ -27,6 +27,7 @@ import (
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
+	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -48,7 +49,7 @@ const immediatePopTimeout = 20*time.Second + Timeout
 
 type shutdownKey struct{}
 
-// WithShutdown returns a context whose POP requests, which outlive it, are aborted popGrace after shutdown has ended.
+// WithShutdown returns a context whose POP requests, which outlive it, are aborted popGrace after shutdown is canceled.
 func WithShutdown(ctx, shutdown context.Context) context.Context {
 	return context.WithValue(ctx, shutdownKey{}, shutdown)
 }
@@ -160,6 +161,8 @@ func (cl *Cluster) connect(ctx context.Context, broker, addr string, peer remoti
 		rpc.SetBrokerName(&req, broker)
 		if cl.cfg.IsClientCall(ctx) {
 			req.SetField(protocol.ExtForClient, "true")
+		} else {
+			req.SetField(failure.RequestedField, "true")
 		}
 		ctx, cancel := requestContext(ctx, &req, func() {
 			if client != cl.shared {
