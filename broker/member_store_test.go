@@ -189,11 +189,6 @@ func TestTheStoreOfAnotherBrokerIsRejected(t *testing.T) {
 
 // A volume is mounted late, over the store that a slave has created meanwhile. In controller mode, their epoch files have no id.
 func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
-	t.Run("with its lock file", func(t *testing.T) { testEpochFileOfAnotherStore(t, "lock") })
-	t.Run("without its lock file", func(t *testing.T) { testEpochFileOfAnotherStore(t, "lock.bak") })
-}
-
-func testEpochFileOfAnotherStore(t *testing.T, lockName string) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newControlledGroup(t, 2)
 		slave := g.members[1]
@@ -202,7 +197,6 @@ func testEpochFileOfAnotherStore(t *testing.T, lockName string) {
 		require.NoError(t, os.Rename(slave.dir, filepath.Join(t.TempDir(), "hidden")))
 		require.NoError(t, os.MkdirAll(filepath.Dir(lineage), 0o755))
 		require.NoError(t, other.Save(vfs.OS, lineage))
-		require.NoError(t, os.WriteFile(filepath.Join(slave.dir, lockName), []byte("lock"), 0o644))
 
 		g.partition(slave) // it records its epochs once per connection
 		g.partition(nil)
@@ -210,5 +204,19 @@ func testEpochFileOfAnotherStore(t *testing.T, lockName string) {
 		found, err := election.ReadEpochFile(vfs.OS, lineage)
 		require.NoError(t, err)
 		require.Equal(t, other, found)
+	})
+}
+
+// An operator removes the lock file to start a second Broker, which creates a new one before it fails.
+func TestANewLockFileIsNotTakenForAnotherStore(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		g := newControlledGroup(t, 2)
+		master := g.members[0]
+		require.NoError(t, vfs.WriteFileAtomic(vfs.OS, filepath.Join(master.dir, "lock"), []byte("lock")))
+		require.NoError(t, g.send(master, "<two>"))
+		testkit.Eventually(t, func() bool {
+			file, err := election.ReadEpochFile(vfs.OS, filepath.Join(master.dir, "election", "lineage.json"))
+			return err == nil && file.End == master.current.Load().store.Marks().Flushed
+		}, "the master records its end offset")
 	})
 }

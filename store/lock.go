@@ -21,7 +21,7 @@ import (
 // lockName is the lock file that prevents a second Broker from using the directory.
 const lockName = "lock"
 
-// lockDir locks the data directory and records the lock file's identity.
+// lockDir locks the data directory and records its identity and that of the lock file.
 func (s *Store) lockDir() (err error) {
 	name := path.Join(s.root, lockName)
 	if s.lock, err = s.deps.FS.Lock(name); errors.Is(err, vfs.ErrLocked) {
@@ -30,10 +30,11 @@ func (s *Store) lockDir() (err error) {
 		return err
 	}
 	info, err := s.deps.FS.Stat(name)
-	if err != nil {
+	root, rootErr := s.deps.FS.Stat(s.root)
+	if err = errors.Join(err, rootErr); err != nil {
 		return errors.Join(err, s.lock.Close())
 	}
-	s.lockID = info.ID
+	s.lockID, s.rootID = info.ID, root.ID
 	return nil
 }
 

@@ -58,14 +58,11 @@ func (s *Store) verifyMount() error {
 	return nil // the lock file is unchanged, or its state cannot be determined
 }
 
-// Replaced reports whether the data directory is now that of another store, as after a volume was mounted over it. Unlike
-// CheckMounted, it goes by the lock file, because the commit log may have lost a file or be on another volume.
+// Replaced reports whether the path of the data directory now refers to another directory, as after a volume was mounted over
+// it. Unlike CheckMounted, it ignores the commit log, which may have lost a file or be on another volume.
 func (s *Store) Replaced() bool {
-	now, err := s.deps.FS.Stat(path.Join(s.root, lockName))
-	if errors.Is(err, fs.ErrNotExist) { // an operator may have removed it, from this store or the other
-		return s.verifyMount() != nil
-	}
-	return err == nil && now.ID != s.lockID
+	now, err := s.deps.FS.Stat(s.root)
+	return err == nil && now.ID != s.rootID
 }
 
 // checkNoSegments is called before the first segment is created. It fails if segments exist, which means that another

@@ -113,6 +113,7 @@ type Store struct {
 
 	lock       io.Closer
 	lockID     vfs.FileID // identity of the lock file
+	rootID     vfs.FileID // identity of the data directory
 	disk       *disk      // deps.FS, wrapped to handle I/O errors
 	log        *commitLog
 	queues     *queueTable
