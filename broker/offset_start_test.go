@@ -153,6 +153,7 @@ func TestAPullConsumerStartsAtTheFirstMessageOfAnEmptyQueue(t *testing.T) {
 		"a subscribed consumer":     {heartbeat: pull},
 		"its second request":        {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.GetMaxOffset, queue, "") }, want: 1},
 		"a seek":                    {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.GetMinOffset, queue, "") }, want: 1},
+		"a request after a pull":    {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.PullMessage, pullFields("T", 0, ""), "") }, want: 1},
 		"a later request":           {heartbeat: pull, meanwhile: func(*testConn) { time.Sleep(2 * time.Second) }, want: 1},
 		"an old queue":              {heartbeat: pull, old: true, want: 2},
 		"a client outside of G":     {heartbeat: pull, outsider: true, want: 1},

@@ -149,6 +149,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	if b.positions.AwaitsMaster(h) {
 		return nil, protocol.Errorf(protocol.SystemBusy, "the master has lost messages and must check this group's offset before a slave serves it")
 	}
+	b.positions.NotePull(c.PeerID(), h)
 	client := b.positions.Broadcaster(c.PeerID(), h)
 	result := &protocol.PullResult{TopicSysFlag: &topic.TopicSysFlag, GroupSysFlag: &group.GroupSysFlag}
 	if b.static.Queues(h.Topic, h.Logical) != nil {

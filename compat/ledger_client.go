@@ -51,7 +51,7 @@ var clientLedger = []Entry{
 	{"offset-at-subscription", "offsets", Deliberate,
 		"A new push consumer group that starts at the latest offset starts where each queue ended at its first heartbeat, and at the beginning " +
 			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. A subscribed pull " +
-			"consumer's first GET_MAX_OFFSET gets 0 within 1 s of an offset query for an empty queue, unless GET_MIN_OFFSET precedes it. " +
+			"consumer's first GET_MAX_OFFSET gets 0 within 1 s of an offset query for an empty queue, unless a pull or GET_MIN_OFFSET precedes it. " +
 			"Apache RocketMQ uses the end at the time of the query (docs/reference/migration.md#where-consumers-start).",
 		"Messages sent between a group's subscription and its first offset query would be lost.", nil},
 	{"offset-in-memory", "offsets", Deliberate,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // pullstart.go: the start of a pull consumer in an empty queue. Its offset query finds nothing, so its library requests the end
-// of the queue, and would skip the first messages if they arrived in between. A moment later, the query would have returned 0.
+// of the queue, and would skip the first messages if they arrived in between.
 // Deviation: LEDGER.md, offset-at-subscription.
 
 package position
@@ -25,6 +25,13 @@ func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32
 		key, now := peerQueue{peerID, sub.Topic, queueID}, t.deps.Clock.Now()
 		t.foundEmpty.take(key, now)
 		t.foundEmpty.add(key, now.UnixMilli(), now)
+	}
+}
+
+// NotePull is called for every pull. A consumer that pulls has chosen its start, so it gets the real end of the queue.
+func (t *Tracker) NotePull(peerID uint64, h *protocol.PullHeader) {
+	if h.SysFlag&protocol.PullFlagCommitOffset == 0 { // otherwise it is a push consumer
+		t.takeFoundEmpty(peerQueue{peerID, h.Topic, h.QueueID})
 	}
 }
 
