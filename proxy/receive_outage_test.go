@@ -14,6 +14,7 @@ import (
 
 	"rocketd/internal/model/failure"
 	"rocketd/internal/testing/testkit"
+	"rocketd/internal/testing/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/proxy/internal/backend"
@@ -238,7 +239,7 @@ func TestARetryDoesNotHideAnUnconfirmedRenewal(t *testing.T) {
 
 // A renewal is the Proxy's own request, which a Broker does not treat as that of a client.
 func TestASeparateProxyRecognizesAnUnconfirmedRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) { // not in parallel, because another test uses the addresses of startElected
 		srv := startServers(t, rmqtest.Config("autoCreateTopicEnable", "false"))
 		for id := range int64(3) {
 			startElected(t, srv, id+1, func(_ context.Context, c *remoting.Call) error {
