@@ -14,7 +14,6 @@ import (
 
 	"rocketd/internal/model/failure"
 	"rocketd/internal/testing/testkit"
-	"rocketd/internal/testing/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/proxy/internal/backend"
@@ -239,17 +238,18 @@ func TestARetryDoesNotHideAnUnconfirmedRenewal(t *testing.T) {
 
 // A renewal is the Proxy's own request, which a Broker does not treat as that of a client.
 func TestASeparateProxyRecognizesAnUnconfirmedRenewal(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) { // not in parallel, because another test uses the addresses of startElected
+	inBubble(t, func(t *testing.T) {
+		const elected electedGroup = "10.7.1."
 		srv := startServers(t, rmqtest.Config("autoCreateTopicEnable", "false"))
 		for id := range int64(3) {
-			startElected(t, srv, id+1, func(_ context.Context, c *remoting.Call) error {
+			elected.start(t, srv, id+1, func(_ context.Context, c *remoting.Call) error {
 				if c.Request().Code == protocol.ChangeMessageInvisibleTime {
 					return failure.Unconfirmed.Errorf(protocol.SystemBusy, "[REJECTREQUEST]system busy")
 				}
 				return nil
 			})
 		}
-		direct := dialRemoting(t, electedMaster, "", "")
+		direct := dialRemoting(t, elected.addr(1), "", "")
 		testkit.Eventually(t, func() bool {
 			resp, err := direct.try(protocol.SendMessageV2, sendFields+"orders c=TBW102 d=1", "a book")
 			return err == nil && resp.Code == protocol.Success

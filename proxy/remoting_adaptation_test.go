@@ -27,12 +27,12 @@ import (
 	"rocketd/vfs"
 )
 
-// The only test that uses these addresses starts its Brokers there. The first voter becomes the master.
-const (
-	electedVoters = "1@10.7.0.1:10913;2@10.7.0.2:10913;3@10.7.0.3:10913"
-	electedMaster = "10.7.0.1:10911"
-	electedSlave  = "10.7.0.2:10911"
-)
+// electedGroup is the network of three Brokers, such as "10.7.0.". Tests that run in parallel need different ones.
+// The first voter becomes the master.
+type electedGroup string
+
+func (g electedGroup) host(id int64) string { return fmt.Sprint(g, id) }
+func (g electedGroup) addr(id int64) string { return g.host(id) + ":10911" }
 
 // injectFault fails a request as its field "fault" says. The remarks are those of other causes.
 func injectFault(_ context.Context, c *remoting.Call) error {
@@ -52,9 +52,10 @@ func injectFault(_ context.Context, c *remoting.Call) error {
 	return nil
 }
 
-func startElected(t *testing.T, srv *rmqtest.Server, id int64, intercept func(context.Context, *remoting.Call) error) *broker.Member {
-	cfg, dir, host := broker.DefaultConfig(), t.TempDir(), fmt.Sprint("10.7.0.", id)
-	cfg.BrokerName, cfg.BrokerID, cfg.ElectionVoters = "elected", id, electedVoters
+func (g electedGroup) start(t *testing.T, srv *rmqtest.Server, id int64, intercept func(context.Context, *remoting.Call) error) *broker.Member {
+	cfg, dir, host := broker.DefaultConfig(), t.TempDir(), g.host(id)
+	cfg.BrokerName, cfg.BrokerID = "elected", id
+	cfg.ElectionVoters = fmt.Sprintf("1@%s:10913;2@%s:10913;3@%s:10913", g.host(1), g.host(2), g.host(3))
 	cfg.BindAddress, cfg.BrokerIP1, cfg.NamesrvAddr = host, host, srv.NamesrvAddr()
 	cfg.StorePathRootDir, cfg.StorePathCommitLog = dir, filepath.Join(dir, "commitlog")
 	cfg.CommitLogFileSize, cfg.MappedFileSizeTimerLog, cfg.ConsumeQueueFileSize = 1<<20, 1<<20, 20*1000
@@ -111,10 +112,11 @@ func TestEveryServerAdaptsFailuresToEachClient(t *testing.T) {
 	}
 	inBubble(t, func(t *testing.T) {
 		srv := startServers(t, rmqtest.Config("autoCreateTopicEnable", "false"), rmqtest.Config("autoCreateSubscriptionGroup", "false"))
-		master := startElected(t, srv, 1, injectFault)
-		startElected(t, srv, 2, nil)
-		startElected(t, srv, 3, nil)
-		direct := dialRemoting(t, electedMaster, "", "")
+		const elected electedGroup = "10.7.0."
+		master := elected.start(t, srv, 1, injectFault)
+		elected.start(t, srv, 2, nil)
+		elected.start(t, srv, 3, nil)
+		direct := dialRemoting(t, elected.addr(1), "", "")
 		testkit.Eventually(t, func() bool {
 			resp, err := direct.try(protocol.SendMessageV2, sendFields+"orders c=TBW102 d=1", "consumed")
 			return err == nil && resp.Code == protocol.Success
@@ -126,7 +128,7 @@ func TestEveryServerAdaptsFailuresToEachClient(t *testing.T) {
 
 		separate, _ := serveRemoting(t, srv, proxy.Deps{Brokers: clusterOf(srv)}, proxy.DefaultConfig())
 		embedded, _ := serveRemoting(t, srv, proxy.Deps{Brokers: ownBroker(master, zerolog.Nop())}, proxy.DefaultConfig())
-		for _, server := range [][2]string{{"master", electedMaster}, {"slave", electedSlave}, {"mqproxy", separate}, {"embedded Proxy", embedded}} {
+		for _, server := range [][2]string{{"master", elected.addr(1)}, {"slave", elected.addr(2)}, {"mqproxy", separate}, {"embedded Proxy", embedded}} {
 			name, addr := server[0], server[1]
 			c := dialRemoting(t, addr, "", "")
 			testkit.Eventually(t, func() bool { return c.outcome(java500, protocol.QueryConsumerOffset, "") == "offset="+waiting }, "it reaches the master")
@@ -140,7 +142,7 @@ func TestEveryServerAdaptsFailuresToEachClient(t *testing.T) {
 					assert.Equal(t, want, c.outcome(lib, row.code, row.fields), "%s: %v %s %s", name, lib, protocol.RequestName(row.code), row.fields)
 				}
 			}
-			if addr == electedSlave || addr == separate {
+			if addr == elected.addr(2) || addr == separate {
 				for _, fault := range []string{"fault=silent", "fault=disconnect"} {
 					assert.Equal(t, retriesQuery[cpp], c.outcome(cpp, protocol.QueryConsumerOffset, fault), "%s: %s", name, fault)
 				}
