@@ -110,6 +110,8 @@ type testConn struct {
 	t      testing.TB
 	opaque int32
 	pushed []*protocol.Command // requests that the server sent while the client waited for a response
+
+	language protocol.Language // of the client; the default is Java
 }
 
 func dial(t testing.TB, b *liveBroker, port string) *testConn {
@@ -122,7 +124,7 @@ func dial(t testing.TB, b *liveBroker, port string) *testConn {
 // send writes a request and returns its opaque.
 func (w *testConn) send(code int32, fields, body string) int32 {
 	w.opaque++
-	req := &protocol.Command{Code: code, Version: 513, Opaque: w.opaque, Body: []byte(body)}
+	req := &protocol.Command{Code: code, Language: w.language, Version: 513, Opaque: w.opaque, Body: []byte(body)}
 	for pair := range strings.FieldsSeq(fields) {
 		key, value, _ := strings.Cut(pair, "=")
 		req.SetField(key, value)

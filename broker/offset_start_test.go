@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
@@ -135,51 +134,6 @@ func TestConsumersWithoutAStartOffset(t *testing.T) {
 		require.Equal(t, protocol.Success, w.call(protocol.HeartBeat, "", body).Code)
 		require.Equal(t, protocol.QueryNotFound, w.call(protocol.QueryConsumerOffset, "consumerGroup=G topic=T queueId=0", "").Code, change[1])
 		require.Equal(t, protocol.Success, w.call(protocol.UnregisterClient, "clientID=cid consumerGroup=G", "").Code)
-	}
-}
-
-// A lite pull consumer requests the max offset once its offset query has found nothing.
-func TestAPullConsumerStartsAtTheFirstMessageOfAnEmptyQueue(t *testing.T) {
-	const query, queue = "consumerGroup=G topic=T queueId=0", "topic=T queueId=0"
-	push := heartbeatBody("cid", "G", 0, false, "T")
-	pull := strings.Replace(push, protocol.ConsumePassively, protocol.ConsumeActively, 1)
-	for name, c := range map[string]struct {
-		heartbeat string
-		old       bool // the queue has a message that is not recent
-		outsider  bool // another connection has sent the heartbeat
-		meanwhile func(w *testConn)
-		want      int64
-	}{
-		"a subscribed consumer":     {heartbeat: pull},
-		"its second request":        {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.GetMaxOffset, queue, "") }, want: 1},
-		"a seek":                    {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.GetMinOffset, queue, "") }, want: 1},
-		"a request after a pull":    {heartbeat: pull, meanwhile: func(w *testConn) { w.mustServe(protocol.PullMessage, pullFields("T", 0, ""), "") }, want: 1},
-		"a later request":           {heartbeat: pull, meanwhile: func(*testConn) { time.Sleep(2 * time.Second) }, want: 1},
-		"an old queue":              {heartbeat: pull, old: true, want: 2},
-		"a client outside of G":     {heartbeat: pull, outsider: true, want: 1},
-		"another subscription":      {heartbeat: strings.Replace(pull, `"topic":"T"`, `"topic":"U"`, 1), want: 1},
-		"a push consumer from zero": {heartbeat: strings.Replace(push, protocol.ConsumeFromLastOffset, protocol.ConsumeFromFirstOffset, 1), want: 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withVirtualTime(t, func(t *testing.T) {
-				b := newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), func(c *Config) { c.AccessMessageInMemoryMaxRatio = 0 })
-				w := dial(t, b, "10911")
-				w.makeTopic(1)
-				if c.old {
-					w.sendTo(0)
-				}
-				w.mustServe(protocol.HeartBeat, "", c.heartbeat)
-				if c.outsider {
-					w = dial(t, b, "10911")
-				}
-				require.Equal(t, protocol.QueryNotFound, w.call(protocol.QueryConsumerOffset, query, "").Code)
-				w.sendTo(0)
-				if c.meanwhile != nil {
-					c.meanwhile(w)
-				}
-				require.Equal(t, c.want, number(t, w.mustServe(protocol.GetMaxOffset, queue, ""), "offset"))
-			})
-		})
 	}
 }
 

@@ -77,7 +77,7 @@ func (b *Broker) pull(ctx context.Context, c *remoting.Call, h *protocol.PullHea
 		}
 		first.seen, _ = c.Note.(meta.Seen)
 	}
-	if c.Inline() && !b.isCaughtUp(h) {
+	if c.Inline() && (!b.isCaughtUp(h) || b.positions.PullOffset(c.PeerID(), c.Request(), h) != h.QueueOffset) {
 		return nil, remoting.OffReader
 	}
 	b.accounting.RecordNamespace(c, h.Topic, h.Namespace)
@@ -149,7 +149,6 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	if b.positions.AwaitsMaster(h) {
 		return nil, protocol.Errorf(protocol.SystemBusy, "the master has lost messages and must check this group's offset before a slave serves it")
 	}
-	b.positions.NotePull(c.PeerID(), h)
 	client := b.positions.Broadcaster(c.PeerID(), h)
 	result := &protocol.PullResult{TopicSysFlag: &topic.TopicSysFlag, GroupSysFlag: &group.GroupSysFlag}
 	if b.static.Queues(h.Topic, h.Logical) != nil {
@@ -159,6 +158,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		c.SetStatus(code, offsetResetRemark)
 		return result, nil
 	}
+	h.QueueOffset = b.positions.PullOffset(c.PeerID(), c.Request(), h)
 	batch, err := b.readForPull(c.PeerID(), request, holds, sub, store.GetRequest{
 		Topic: h.Topic, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(min(max(h.MaxMsgNums, 1), maxPullMessages)), MatchTags: match.tags, MatchExt: match.ext, MatchRecord: match.record, NoWait: true,
@@ -173,6 +173,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		return b.failPull(c, h, result, err)
 	}
 	result.NextBeginOffset, result.MinOffset, result.MaxOffset = batch.NextOffset, batch.MinOffset, batch.MaxOffset
+	b.positions.NotePull(c.PeerID(), h)
 	b.recordPull(c, h, batch, match, p.first, client.ClientID != "")
 	b.commitWithPull(h, p)
 	status := pullStatus(batch.Status)

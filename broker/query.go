@@ -130,12 +130,12 @@ func (b *Broker) searchOffset(_ context.Context, c *remoting.Call, h *protocol.S
 	if err != nil {
 		return nil, b.readError(err)
 	}
-	b.positions.NoteQueried(c.PeerID(), h.Topic, h.QueueID, offset)
+	b.positions.OffsetSearched(c.PeerID(), h.Topic, h.QueueID, offset)
 	return &protocol.SearchOffsetResult{Offset: clampOffset(offset)}, nil
 }
 
 // maxOffset responds with a queue's max offset. The first request of a new broadcast consumer gets the max offset from
-// the time when it subscribed, and that of a pull consumer gets 0 if its offset query has just found the queue empty.
+// the time when it subscribed.
 func (b *Broker) maxOffset(_ context.Context, c *remoting.Call, h *protocol.GetMaxOffsetHeader) (*protocol.GetMaxOffsetResult, error) {
 	if err := b.static.Translate(h.Topic, h.Logical, &h.QueueID); err != nil {
 		return nil, err

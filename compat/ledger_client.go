@@ -50,8 +50,9 @@ var clientLedger = []Entry{
 	{"filter-file", "filter", Deliberate, "An unreadable entry in consumerFilter.json is dropped with a warning. Apache RocketMQ drops the whole file.", "The other consumer groups keep their filters.", nil},
 	{"offset-at-subscription", "offsets", Deliberate,
 		"A new push consumer group that starts at the latest offset starts where each queue ended at its first heartbeat, and at the beginning " +
-			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. A subscribed pull " +
-			"consumer's first GET_MAX_OFFSET gets 0 within 1 s of an offset query for an empty queue, unless a pull or GET_MIN_OFFSET precedes it. " +
+			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. A lite pull " +
+			"(4.7 or later) or Go pull consumer without an offset is served from where the queue ended at its first offset query, or its " +
+			"heartbeat if broadcasting. That needs a first pull within 20 minutes on the same connection, and no seek. " +
 			"Apache RocketMQ uses the end at the time of the query (docs/reference/migration.md#where-consumers-start).",
 		"Messages sent between a group's subscription and its first offset query would be lost.", nil},
 	{"offset-in-memory", "offsets", Deliberate,

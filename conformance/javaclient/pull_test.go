@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/conformance/target"
 	"rocketd/protocol"
 )
 
@@ -84,6 +85,72 @@ func TestLitePullSubscribe(t *testing.T) {
 		for _, m := range second.poll(10) {
 			require.NotContains(t, byID, m.MsgID)
 		}
+	})
+}
+
+// startingQueues exceeds the 20 pull threads of a lite pull consumer, so some pull tasks wait for a thread.
+const startingQueues = 32
+
+// nothingIsRecent keeps new groups from starting at offset 0.
+var nothingIsRecent = target.Options{Broker: map[string]string{"accessMessageInMemoryMaxRatio": "0"}}
+
+// startLitePullWithWaitingTasks subscribes to a topic in which every other queue has a message, and waits for the rebalance.
+func (j *client) startLitePullWithWaitingTasks(p *object, model string) (lite *object, queues []queue) {
+	topic := j.newTopic(startingQueues)
+	for id := int32(0); id < startingQueues; id += 2 {
+		p.sendTo(queue{topic, "broker-a", id}, newMessages(topic, 0, 1))
+	}
+	j.stored(topic, startingQueues/2)
+	lite = j.newClient(litePullClass, fields{"consumerGroup": j.unique("group"), "pollTimeoutMillis": 200, "messageModel": model})
+	lite.call(nil, "subscribe", topic, "*")
+	lite.start()
+	eventually(j.t, "the rebalance", func() bool {
+		lite.call(&queues, "assignment")
+		return len(queues) == startingQueues
+	})
+	return lite, queues
+}
+
+// requireDelivery sends a message to each queue, and requires that the consumer gets only these.
+func requireDelivery(t *testing.T, p, lite *object, queues []queue) {
+	var want, got []string
+	for _, q := range queues {
+		want = append(want, p.sendTo(q, newMessages(q.Topic, 1, 1))[0].MsgID)
+	}
+	for _, m := range lite.poll(len(queues)) {
+		got = append(got, m.MsgID)
+	}
+	require.ElementsMatch(t, want, got)
+}
+
+// A lite pull consumer chooses its start in the rebalance, and again when the queue's pull task gets a thread. Java skips the
+// messages that arrive in between.
+func TestLitePullSkipsNothingWhileItsTasksWait(t *testing.T) {
+	eachAlone(t, releases, nothingIsRecent, func(t *testing.T, j *client) {
+		p := j.startProducer(nil)
+		for _, model := range []string{"CLUSTERING", "BROADCASTING"} {
+			lite, queues := j.startLitePullWithWaitingTasks(p, model)
+			requireDelivery(t, p, lite, queues)
+		}
+	})
+}
+
+// These calls send the same two queries as a pull task.
+func TestLitePullSeeksToTheRealEndWhileItsTasksWait(t *testing.T) {
+	eachAlone(t, releases, nothingIsRecent, func(t *testing.T, j *client) {
+		p := j.startProducer(nil)
+		lite, queues := j.startLitePullWithWaitingTasks(p, "CLUSTERING")
+		lite.call(nil, "pause", queues)
+		for _, q := range queues {
+			p.sendTo(q, newMessages(q.Topic, 2, 1))
+		}
+		j.stored(queues[0].Topic, startingQueues/2+startingQueues)
+		for _, q := range queues {
+			lite.call(nil, "committed", q)
+			lite.call(nil, "seekToEnd", q)
+		}
+		lite.call(nil, "resume", queues)
+		requireDelivery(t, p, lite, queues)
 	})
 }
 

@@ -86,10 +86,10 @@ type Tracker struct {
 	deps       Deps
 	store      Store
 	broadcasts *session.Broadcasts
-	starts     broadcastStarts
-	foundEmpty broadcastStarts // when a pull consumer's offset query has found a queue empty, in Unix ms
-	queried    broadcastStarts // the offsets that connections have recently queried, as a consumer without an offset does
-	queriedMin broadcastStarts // likewise the min offsets
+	starts     peerOffsets // the start offsets that broadcast consumers have not requested yet
+	pullStarts peerOffsets // where pull consumers without an offset start
+	queried    peerOffsets // the offsets that connections have recently queried, as a consumer without an offset does
+	queriedMin peerOffsets // likewise the min offsets
 	unsaved    unsavedStarts
 	moves      recentMoves
 	clients    *knownClients
@@ -100,7 +100,9 @@ type Tracker struct {
 func New(deps Deps) *Tracker {
 	return &Tracker{
 		deps: deps, broadcasts: session.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
-		moves: recentMoves{entries: map[queueReader]move{}},
+		moves:  recentMoves{entries: map[queueReader]move{}},
+		starts: peerOffsets{ttl: startTTL}, queried: peerOffsets{ttl: startTTL}, queriedMin: peerOffsets{ttl: startTTL},
+		pullStarts: peerOffsets{ttl: pullStartTTL},
 	}
 }
 
@@ -128,7 +130,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
 			t.starts.expire(t.deps.Clock.Now())
-			t.foundEmpty.expire(t.deps.Clock.Now())
+			t.pullStarts.expire(t.deps.Clock.Now())
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
 			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)

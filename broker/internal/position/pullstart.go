@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// pullstart.go: the start of a pull consumer in an empty queue. Its offset query finds nothing, so its library requests the end
-// of the queue, and would skip the first messages if they arrived in between.
+// pullstart.go: the start of a pull consumer that has no offset. Its library requests the end of the queue and pulls there, so it
+// would skip the messages that arrived while it started. That takes minutes if Java's pull tasks wait for a thread. The Broker
+// therefore records the end when it first hears of the consumer, and serves its first pull from there. The offset query cannot
+// return that offset, because a pull consumer's heartbeat does not say whether it starts at the end.
 // Deviation: LEDGER.md, offset-at-subscription.
 
 package position
@@ -12,32 +14,55 @@ import (
 	"rocketd/protocol"
 )
 
-// pullStartTTL is short, because a consumer that does not start at the end requests nothing, and its heartbeat does not say so.
-const pullStartTTL = time.Second
+// pullStartTTL covers the wait of a pull task for a thread. By default, 20 threads each wait 20 s in an idle queue.
+const pullStartTTL = 20 * time.Minute
 
 // NoteNoOffset is called for an offset query that has found no offset of the group.
-func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32) {
-	info, ok := t.deps.Consumers.Group(group)
-	if !ok || info.ConsumeType() != protocol.ConsumeActively || info.ClientID(peerID) == "" || len(topic) > maxNameBytes {
+func (t *Tracker) NoteNoOffset(peerID uint64, topic string, queueID int32) {
+	if config, ok := t.deps.Topics.Get(topic); ok && queueID >= 0 && queueID < min(config.ReadQueueNums, MaxQueues) {
+		t.pullStarts.add(peerQueue{peerID, topic, queueID}, t.queueEnd(topic, queueID), t.deps.Clock.Now())
+	}
+}
+
+// subscribePull is called for each heartbeat of a pull consumer. In broadcasting mode its offsets are local, so it sends no query.
+func (t *Tracker) subscribePull(peerID uint64, data *protocol.ConsumerData) {
+	if data.MessageModel != protocol.Broadcasting {
 		return
 	}
-	if sub, subscribed := info.Subscription(topic); subscribed && t.queueEnd(topic, queueID) == 0 {
-		key, now := peerQueue{peerID, sub.Topic, queueID}, t.deps.Clock.Now()
-		t.foundEmpty.take(key, now)
-		t.foundEmpty.add(key, now.UnixMilli(), now)
+	for i := range data.SubscriptionDataSet {
+		if topic, ok := t.deps.Topics.Get(data.SubscriptionDataSet[i].Topic); ok {
+			for queueID := range min(topic.ReadQueueNums, MaxQueues) {
+				t.NoteNoOffset(peerID, topic.TopicName, queueID)
+			}
+		}
 	}
 }
 
-// NotePull is called for every pull. A consumer that pulls has chosen its start, so it gets the real end of the queue.
+// PullOffset returns where a pull reads: at its own offset or, if that is the end that its library has just requested, at the
+// recorded start. Only Java's lite pull consumer and the Go client request the end themselves, not their applications.
+func (t *Tracker) PullOffset(peerID uint64, req *protocol.Command, h *protocol.PullHeader) int64 {
+	libraryChooses := h.SysFlag&protocol.PullFlagLite != 0 || req.Language == protocol.LangGo
+	if !libraryChooses || h.SysFlag&protocol.PullFlagCommitOffset != 0 {
+		return h.QueueOffset
+	}
+	key, now := peerQueue{peerID, h.Topic, h.QueueID}, t.deps.Clock.Now()
+	if start, recorded := t.pullStarts.peek(key, now); recorded {
+		if queried, ok := t.queried.peek(key, now); ok && queried == h.QueueOffset {
+			return min(start, h.QueueOffset)
+		}
+	}
+	return h.QueueOffset
+}
+
+// NotePull is called after each read for a pull. A start that is recorded later is not before the consumer's next offset.
 func (t *Tracker) NotePull(peerID uint64, h *protocol.PullHeader) {
-	if h.SysFlag&protocol.PullFlagCommitOffset == 0 { // otherwise it is a push consumer
-		t.takeFoundEmpty(peerQueue{peerID, h.Topic, h.QueueID})
+	if h.SysFlag&protocol.PullFlagCommitOffset != 0 {
+		return // a push consumer
 	}
-}
-
-// takeFoundEmpty reports once whether the connection's offset query has just found the queue empty.
-func (t *Tracker) takeFoundEmpty(key peerQueue) bool {
-	now := t.deps.Clock.Now()
-	queriedMs, ok := t.foundEmpty.take(key, now)
-	return ok && now.Sub(time.UnixMilli(queriedMs)) <= pullStartTTL
+	key, now := peerQueue{peerID, h.Topic, h.QueueID}, t.deps.Clock.Now()
+	if start, ok := t.pullStarts.take(key, now); ok && start == h.QueueOffset {
+		if queried, _ := t.queried.peek(key, now); queried > start {
+			t.queried.set(key, start, now) // the start has replaced the queried end, also for StartsAtQueried
+		}
+	}
 }

@@ -28,6 +28,7 @@ const (
 func (t *Tracker) TopicDeleted(topic string, queueIDs []int32) {
 	readers := t.readersOf(topic)
 	t.deps.Offsets.DeleteTopic(topic)
+	t.pullStarts.forgetTopic(topic)
 	if len(readers) > 0 {
 		t.queried.forgetTopic(topic) // a pull at such an offset is no seek in the new topic
 	}

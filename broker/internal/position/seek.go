@@ -5,20 +5,19 @@
 
 package position
 
-import (
-	"strings"
-
-	"rocketd/protocol"
-)
+import "rocketd/protocol"
 
 // MinOffsetQueried remembers the response to GET_MIN_OFFSET.
 func (t *Tracker) MinOffsetQueried(peerID uint64, topic string, queueID int32, offset int64) {
-	if len(topic) <= maxNameBytes {
-		key, now := peerQueue{peerID, strings.Clone(topic), queueID}, t.deps.Clock.Now()
-		t.foundEmpty.take(key, now) // a seek validates its offset against the real end
-		t.queriedMin.take(key, now)
-		t.queriedMin.add(key, offset, now)
-	}
+	key, now := peerQueue{peerID, topic, queueID}, t.deps.Clock.Now()
+	t.pullStarts.take(key, now) // every seek requests it
+	t.queriedMin.set(key, offset, now)
+}
+
+// OffsetSearched remembers the response to SEARCH_OFFSET_BY_TIMESTAMP.
+func (t *Tracker) OffsetSearched(peerID uint64, topic string, queueID int32, offset int64) {
+	t.pullStarts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
+	t.noteQueried(peerID, topic, queueID, offset)
 }
 
 // isSeek reports whether a pull is at an offset that its client has just looked up, or follows a seek of Java's lite pull

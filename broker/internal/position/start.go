@@ -8,26 +8,21 @@
 package position
 
 import (
-	"maps"
-	"strings"
-	"sync"
 	"time"
 
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
 
-const (
-	broadcastStartTTL  = 90 * time.Second // how long a start offset is kept; clients look for new topics every 30 s
-	maxBroadcastStarts = 1 << 18          // the most start offsets kept; further consumers start at the queue's end
-)
+const startTTL = 90 * time.Second // how long a start offset is kept; clients look for new topics every 30 s
 
-// Subscribe records the start offsets of the push consumers in a heartbeat. It may wait for the disk and for slaves.
+// Subscribe records the start offsets of the consumers in a heartbeat. It may wait for the disk and for slaves.
 func (t *Tracker) Subscribe(peerID uint64, consumers []protocol.ConsumerData) {
 	var atEnd subscription // any of those that start at the end of a queue; one save covers all
 	for _, data := range consumers {
 		if data.ConsumeType != protocol.ConsumePassively {
-			continue // a pull consumer's application chooses its offsets
+			t.subscribePull(peerID, &data)
+			continue
 		}
 		group, joined := t.deps.Consumers.Group(data.GroupName)
 		broadcast := data.MessageModel == protocol.Broadcasting
@@ -158,26 +153,21 @@ func (t *Tracker) QueuesAdded(name string, from int32, existed bool) {
 	}
 }
 
-// MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for the first request of a broadcast or pull consumer, its start offset.
+// MaxOffset serves GET_MAX_OFFSET: the end of the queue or, for the first request of a broadcast consumer, its start offset.
 func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
-	key := peerQueue{peerID, topic, queueID}
-	offset, ok := t.starts.take(key, t.deps.Clock.Now())
-	if t.takeFoundEmpty(key) {
-		offset = 0
-	} else if !ok {
+	offset, ok := t.starts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
+	if !ok {
 		offset = t.queueEnd(topic, queueID)
 	}
-	t.NoteQueried(peerID, topic, queueID, offset)
+	t.noteQueried(peerID, topic, queueID, offset)
 	return offset
 }
 
-// NoteQueried remembers the response to a query for the end of a queue, or for the offset at a time.
-func (t *Tracker) NoteQueried(peerID uint64, topic string, queueID int32, offset int64) {
+// noteQueried remembers the response to a query for the end of a queue, or for the offset at a time.
+func (t *Tracker) noteQueried(peerID uint64, topic string, queueID int32, offset int64) {
 	t.offsetQueried(peerID, topic, queueID, offset)
-	if offset > 0 && len(topic) <= maxNameBytes {
-		key, now := peerQueue{peerID, strings.Clone(topic), queueID}, t.deps.Clock.Now()
-		t.queried.take(key, now)
-		t.queried.add(key, offset, now)
+	if offset > 0 {
+		t.queried.set(peerQueue{peerID, topic, queueID}, offset, t.deps.Clock.Now())
 	}
 }
 
@@ -186,62 +176,4 @@ func (t *Tracker) NoteQueried(peerID uint64, topic string, queueID int32, offset
 func (t *Tracker) StartsAtQueried(peerID uint64, h *protocol.PullHeader) bool {
 	offset, ok := t.queried.take(peerQueue{peerID, h.Topic, h.QueueID}, t.deps.Clock.Now())
 	return ok && offset == h.QueueOffset
-}
-
-type peerQueue struct {
-	peerID  uint64
-	topic   string
-	queueID int32
-}
-
-type broadcastStart struct {
-	offset  int64
-	expires time.Time
-}
-
-// broadcastStarts holds the start offsets that broadcast consumers have not requested yet.
-type broadcastStarts struct {
-	mu      sync.Mutex
-	entries map[peerQueue]broadcastStart
-}
-
-func (s *broadcastStarts) add(key peerQueue, offset int64, now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.entries == nil {
-		s.entries = map[peerQueue]broadcastStart{}
-	}
-	if _, ok := s.entries[key]; !ok && len(s.entries) < maxBroadcastStarts {
-		s.entries[key] = broadcastStart{offset, now.Add(broadcastStartTTL)}
-	}
-}
-
-func (s *broadcastStarts) take(key peerQueue, now time.Time) (int64, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	start, ok := s.entries[key]
-	delete(s.entries, key)
-	return start.offset, ok && !now.After(start.expires)
-}
-
-func (s *broadcastStarts) peek(key peerQueue, now time.Time) (int64, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	start, ok := s.entries[key]
-	return start.offset, ok && !now.After(start.expires)
-}
-
-func (s *broadcastStarts) forgetTopic(topic string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.entries, func(key peerQueue, _ broadcastStart) bool { return key.topic == topic })
-}
-
-func (s *broadcastStarts) expire(now time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.entries, func(_ peerQueue, start broadcastStart) bool { return now.After(start.expires) })
-	if len(s.entries) == 0 {
-		s.entries = nil // free the memory, because a Go map never shrinks
-	}
 }

@@ -156,6 +156,9 @@ func (p *puller) request(q history.Queue, offset int64, suspend time.Duration) *
 	if suspend > 0 {
 		h.SysFlag |= protocol.PullFlagSuspend
 	}
+	if p.library == litePull {
+		h.SysFlag |= protocol.PullFlagLite
+	}
 	return addressed(q, protocol.NewRequest(protocol.PullMessage, h))
 }
 
