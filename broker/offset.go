@@ -59,7 +59,7 @@ func (b *Broker) queryConsumerOffset(_ context.Context, c *remoting.Call, req *p
 	if c.Inline() {
 		return nil, remoting.OffReader // reading the first consume queue entry can block on the disk
 	}
-	b.positions.NoteNoOffset(c.PeerID(), req.Topic, req.QueueID) // before StartsAtZero, which sees any later message
+	b.positions.NoteNoOffset(c.PeerID(), req.ConsumerGroup, req.Topic, req.QueueID) // before StartsAtZero, which sees any later message
 	switch {
 	case strict:
 		c.SetStatus(protocol.QueryNotFound, "Not found, do not set to zero, maybe this group boot first")

@@ -5,6 +5,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -43,28 +44,43 @@ func TestAPullConsumerGetsTheMessagesThatArriveWhileItStarts(t *testing.T) {
 			}
 		}
 	}
-	pullAtZero := func(w *testConn) { w.call(protocol.PullMessage, pullFields("T", 0, lite), "") }
+	pullAs := func(group string) step {
+		return func(w *testConn) { w.call(protocol.PullMessage, pullFields("T", 0, lite+" consumerGroup="+group), "") }
+	}
+	commitEnd := func(w *testConn) {
+		offset := number(t, w.mustServe(protocol.GetMaxOffset, queue, ""), "offset")
+		w.mustServe(protocol.UpdateConsumerOffset, fmt.Sprint(queue, "consumerGroup=G commitOffset=", offset), "")
+	}
+	plain := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription)
+	committing := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription|protocol.PullFlagCommitOffset)
+	suspending := fmt.Sprint("suspendTimeoutMillis=100 sysFlag=", protocol.PullFlagSubscription|protocol.PullFlagLite|protocol.PullFlagSuspend)
 	search := func(w *testConn) {
 		w.mustServe(protocol.SearchOffsetByTimestamp, fmt.Sprint(queue, "timestamp=", time.Now().Add(time.Hour).UnixMilli()), "")
 	}
 	for name, c := range map[string]struct {
 		before, after []step
 		language      protocol.Language
-		plain         bool // the pull is not that of a lite pull consumer
+		fields        string // of the pull, if not lite
 		delivered     bool
 	}{
-		"assigned queues":            {before: []step{query}, after: []step{end}, delivered: true},
-		"Java 5.0.0":                 {before: []step{queryWith("setZeroIfNotFound=false")}, after: []step{end}, delivered: true},
-		"a pull task that waits":     {before: []step{join, query, end}, after: []step{wait(19), query, end}, delivered: true},
-		"broadcasting":               {before: []step{joinBroadcast, end}, after: []step{joinBroadcast, end}, delivered: true},
-		"the Go client":              {before: []step{query}, after: []step{end}, language: protocol.LangGo, plain: true, delivered: true},
-		"DefaultMQPullConsumer":      {before: []step{query}, after: []step{end}, plain: true},
-		"a queue of another member":  {before: []step{join}, after: []step{query, end}},
-		"an offset from elsewhere":   {before: []step{query}},
-		"seekToEnd":                  {before: []step{query}, after: []step{end, serve(protocol.GetMinOffset, queue, ""), end}},
-		"a start at a timestamp":     {before: []step{query}, after: []step{search}},
-		"a consumer that has pulled": {before: []step{query}, after: []step{pullAtZero, query, end}},
-		"a much later start":         {before: []step{query}, after: []step{wait(21), query, end}},
+		"assigned queues":                 {before: []step{query}, after: []step{end}, delivered: true},
+		"Java 5.0.0":                      {before: []step{queryWith("setZeroIfNotFound=false")}, after: []step{end}, delivered: true},
+		"a pull task that waits":          {before: []step{join, query, end}, after: []step{wait(19), query, end}, delivered: true},
+		"broadcasting":                    {before: []step{joinBroadcast, end}, after: []step{joinBroadcast, end}, delivered: true},
+		"the Go client":                   {before: []step{query}, after: []step{end}, language: protocol.LangGo, fields: plain, delivered: true},
+		"long polling":                    {before: []step{query}, after: []step{end}, fields: suspending, delivered: true},
+		"beside another group":            {before: []step{query}, after: []step{pullAs("H"), end}, delivered: true},
+		"a query of another group":        {before: []step{queryWith("consumerGroup=H")}, after: []step{query, end}},
+		"a commit of another member":      {before: []step{join, query}, after: []step{commitEnd}},
+		"an offset after the queried end": {before: []step{query, end}},
+		"a Go push consumer":              {before: []step{query}, after: []step{end}, language: protocol.LangGo, fields: committing},
+		"DefaultMQPullConsumer":           {before: []step{query}, after: []step{end}, fields: plain},
+		"a queue of another member":       {before: []step{join}, after: []step{query, end}},
+		"an offset from elsewhere":        {before: []step{query}},
+		"seekToEnd":                       {before: []step{query}, after: []step{end, serve(protocol.GetMinOffset, queue, ""), end}},
+		"a start at a timestamp":          {before: []step{query}, after: []step{search}},
+		"a consumer that has pulled":      {before: []step{query}, after: []step{pullAs("G"), query, end}},
+		"a much later start":              {before: []step{query}, after: []step{wait(21), query, end}},
 	} {
 		for _, old := range []int64{0, 1} { // messages in the queue, which are not recent
 			t.Run(fmt.Sprint(name, " after ", old), func(t *testing.T) {
@@ -83,10 +99,7 @@ func TestAPullConsumerGetsTheMessagesThatArriveWhileItStarts(t *testing.T) {
 					for _, next := range c.after {
 						next(w)
 					}
-					flags := lite
-					if c.plain {
-						flags = ""
-					}
+					flags := cmp.Or(c.fields, lite)
 					resp := w.call(protocol.PullMessage, pullFields("T", old+1, flags), "")
 					require.Equal(t, old+1, number(t, resp, "nextBeginOffset"))
 					if c.delivered {

@@ -96,17 +96,21 @@ var nothingIsRecent = target.Options{Broker: map[string]string{"accessMessageInM
 
 // startLitePullWithWaitingTasks subscribes to a topic in which every other queue has a message, and waits for the rebalance.
 func (j *client) startLitePullWithWaitingTasks(p *object, model string) (lite *object, queues []queue) {
-	topic := j.newTopic(startingQueues)
+	topic, group := j.newTopic(startingQueues), j.unique("group")
 	for id := int32(0); id < startingQueues; id += 2 {
 		p.sendTo(queue{topic, "broker-a", id}, newMessages(topic, 0, 1))
 	}
 	j.stored(topic, startingQueues/2)
-	lite = j.newClient(litePullClass, fields{"consumerGroup": j.unique("group"), "pollTimeoutMillis": 200, "messageModel": model})
+	lite = j.newClient(litePullClass, fields{"consumerGroup": group, "pollTimeoutMillis": 200, "messageModel": model})
 	lite.call(nil, "subscribe", topic, "*")
 	lite.start()
 	eventually(j.t, "the rebalance", func() bool {
 		lite.call(&queues, "assignment")
 		return len(queues) == startingQueues
+	})
+	eventually(j.t, "the heartbeat, for which a broadcasting consumer does not wait", func() bool {
+		resp, err := j.c.Request(protocol.NewRequest(protocol.GetConsumerConnectionList, &protocol.ConsumerConnectionHeader{ConsumerGroup: group}))
+		return err == nil && resp.Code == protocol.Success
 	})
 	return lite, queues
 }

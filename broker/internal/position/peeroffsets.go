@@ -8,11 +8,13 @@ import (
 	"maps"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
-const maxPeerOffsets = 1 << 18 // the most entries in one table; further consumers start at the queue's end
+const (
+	peerOffsetTTL  = 90 * time.Second // clients look for new topics every 30 s
+	maxPeerOffsets = 1 << 18          // the most entries in one table; further consumers start at the queue's end
+)
 
 type peerQueue struct {
 	peerID  uint64
@@ -25,10 +27,8 @@ type peerOffset struct {
 	expires time.Time
 }
 
-// peerOffsets keeps each offset for ttl. It is safe for concurrent use.
+// peerOffsets keeps each offset for peerOffsetTTL. It is safe for concurrent use.
 type peerOffsets struct {
-	ttl     time.Duration
-	size    atomic.Int64 // of entries, so that pulls do not lock an empty table
 	mu      sync.Mutex
 	entries map[peerQueue]peerOffset
 }
@@ -58,27 +58,19 @@ func (s *peerOffsets) setLocked(key peerQueue, offset int64, now time.Time) {
 		s.entries = map[peerQueue]peerOffset{}
 	}
 	key.topic = strings.Clone(key.topic) // it may refer to the frame of a request
-	s.entries[key] = peerOffset{offset, now.Add(s.ttl)}
-	s.size.Store(int64(len(s.entries)))
+	s.entries[key] = peerOffset{offset, now.Add(peerOffsetTTL)}
 }
 
 // take removes an offset and returns it.
 func (s *peerOffsets) take(key peerQueue, now time.Time) (int64, bool) {
-	if s.size.Load() == 0 {
-		return 0, false
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry, ok := s.entries[key]
 	delete(s.entries, key)
-	s.size.Store(int64(len(s.entries)))
 	return entry.offset, ok && !now.After(entry.expires)
 }
 
 func (s *peerOffsets) peek(key peerQueue, now time.Time) (int64, bool) {
-	if s.size.Load() == 0 {
-		return 0, false
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry, ok := s.entries[key]
@@ -97,7 +89,6 @@ func (s *peerOffsets) deleteFunc(matches func(peerQueue, peerOffset) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.entries, matches)
-	s.size.Store(int64(len(s.entries)))
 	if len(s.entries) == 0 {
 		s.entries = nil // free the memory, because a Go map never shrinks
 	}

@@ -87,7 +87,7 @@ type Tracker struct {
 	store      Store
 	broadcasts *session.Broadcasts
 	starts     peerOffsets // the start offsets that broadcast consumers have not requested yet
-	pullStarts peerOffsets // where pull consumers without an offset start
+	pullStarts pullStarts
 	queried    peerOffsets // the offsets that connections have recently queried, as a consumer without an offset does
 	queriedMin peerOffsets // likewise the min offsets
 	unsaved    unsavedStarts
@@ -100,9 +100,7 @@ type Tracker struct {
 func New(deps Deps) *Tracker {
 	return &Tracker{
 		deps: deps, broadcasts: session.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
-		moves:  recentMoves{entries: map[queueReader]move{}},
-		starts: peerOffsets{ttl: startTTL}, queried: peerOffsets{ttl: startTTL}, queriedMin: peerOffsets{ttl: startTTL},
-		pullStarts: peerOffsets{ttl: pullStartTTL},
+		moves: recentMoves{entries: map[queueReader]move{}},
 	}
 }
 

@@ -8,19 +8,13 @@
 
 package position
 
-import (
-	"time"
-
-	"rocketd/protocol"
-)
-
-// pullStartTTL covers the wait of a pull task for a thread. By default, 20 threads each wait 20 s in an idle queue.
-const pullStartTTL = 20 * time.Minute
+import "rocketd/protocol"
 
 // NoteNoOffset is called for an offset query that has found no offset of the group.
-func (t *Tracker) NoteNoOffset(peerID uint64, topic string, queueID int32) {
-	if config, ok := t.deps.Topics.Get(topic); ok && queueID >= 0 && queueID < min(config.ReadQueueNums, MaxQueues) {
-		t.pullStarts.add(peerQueue{peerID, topic, queueID}, t.queueEnd(topic, queueID), t.deps.Clock.Now())
+func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32) {
+	config, ok := t.deps.Topics.Get(topic)
+	if ok && queueID >= 0 && queueID < min(config.ReadQueueNums, MaxQueues) && len(group) <= maxNameBytes {
+		t.pullStarts.add(peerQueue{peerID, config.TopicName, queueID}, group, t.queueEnd(topic, queueID), t.deps.Clock.Now())
 	}
 }
 
@@ -32,7 +26,7 @@ func (t *Tracker) subscribePull(peerID uint64, data *protocol.ConsumerData) {
 	for i := range data.SubscriptionDataSet {
 		if topic, ok := t.deps.Topics.Get(data.SubscriptionDataSet[i].Topic); ok {
 			for queueID := range min(topic.ReadQueueNums, MaxQueues) {
-				t.NoteNoOffset(peerID, topic.TopicName, queueID)
+				t.NoteNoOffset(peerID, data.GroupName, topic.TopicName, queueID)
 			}
 		}
 	}
@@ -45,24 +39,23 @@ func (t *Tracker) PullOffset(peerID uint64, req *protocol.Command, h *protocol.P
 	if !libraryChooses || h.SysFlag&protocol.PullFlagCommitOffset != 0 {
 		return h.QueueOffset
 	}
-	key, now := peerQueue{peerID, h.Topic, h.QueueID}, t.deps.Clock.Now()
-	if start, recorded := t.pullStarts.peek(key, now); recorded {
-		if queried, ok := t.queried.peek(key, now); ok && queried == h.QueueOffset {
-			return min(start, h.QueueOffset)
-		}
+	key := peerQueue{peerID, h.Topic, h.QueueID}
+	start, ok := t.pullStarts.peek(key, h.ConsumerGroup)
+	if !ok {
+		return h.QueueOffset
 	}
-	return h.QueueOffset
+	if queried, ok := t.queried.peek(key, t.deps.Clock.Now()); !ok || queried != h.QueueOffset {
+		return h.QueueOffset
+	}
+	if committed, ok := t.deps.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok && !t.IsBroadcasting(h.ConsumerGroup) {
+		start = max(start, committed) // by another member or a reset, since the start was recorded
+	}
+	return min(start, h.QueueOffset)
 }
 
 // NotePull is called after each read for a pull. A start that is recorded later is not before the consumer's next offset.
 func (t *Tracker) NotePull(peerID uint64, h *protocol.PullHeader) {
-	if h.SysFlag&protocol.PullFlagCommitOffset != 0 {
-		return // a push consumer
-	}
-	key, now := peerQueue{peerID, h.Topic, h.QueueID}, t.deps.Clock.Now()
-	if start, ok := t.pullStarts.take(key, now); ok && start == h.QueueOffset {
-		if queried, _ := t.queried.peek(key, now); queried > start {
-			t.queried.set(key, start, now) // the start has replaced the queried end, also for StartsAtQueried
-		}
+	if h.SysFlag&protocol.PullFlagCommitOffset == 0 { // otherwise it is a push consumer
+		t.pullStarts.forget(peerQueue{peerID, h.Topic, h.QueueID}, h.ConsumerGroup)
 	}
 }

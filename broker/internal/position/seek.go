@@ -10,13 +10,13 @@ import "rocketd/protocol"
 // MinOffsetQueried remembers the response to GET_MIN_OFFSET.
 func (t *Tracker) MinOffsetQueried(peerID uint64, topic string, queueID int32, offset int64) {
 	key, now := peerQueue{peerID, topic, queueID}, t.deps.Clock.Now()
-	t.pullStarts.take(key, now) // every seek requests it
+	t.pullStarts.forgetQueue(key) // every seek requests it
 	t.queriedMin.set(key, offset, now)
 }
 
 // OffsetSearched remembers the response to SEARCH_OFFSET_BY_TIMESTAMP.
 func (t *Tracker) OffsetSearched(peerID uint64, topic string, queueID int32, offset int64) {
-	t.pullStarts.take(peerQueue{peerID, topic, queueID}, t.deps.Clock.Now())
+	t.pullStarts.forgetQueue(peerQueue{peerID, topic, queueID})
 	t.noteQueried(peerID, topic, queueID, offset)
 }
 

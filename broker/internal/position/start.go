@@ -8,13 +8,9 @@
 package position
 
 import (
-	"time"
-
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
-
-const startTTL = 90 * time.Second // how long a start offset is kept; clients look for new topics every 30 s
 
 // Subscribe records the start offsets of the consumers in a heartbeat. It may wait for the disk and for slaves.
 func (t *Tracker) Subscribe(peerID uint64, consumers []protocol.ConsumerData) {
