@@ -297,7 +297,8 @@ var goLiteScenarios = map[string]func(t *testing.T, c *target.Cluster, p mq.Prod
 		sendLite(t, p, topic, "other", "unwanted") // the offsets of the lite topic and its parent differ
 		b := newLiteConsumer(t, c, group, topic, "a")
 		sendLite(t, p, topic, "a", "poison")
-		b.expect(t, "a poison 1", "a poison 2")
+		require.Eventually(t, func() bool { return len(b.lines()) >= 2 }, target.Patience, 20*time.Millisecond)
+		require.Equal(t, []string{"a poison 1", "a poison 2"}, b.lines()[:2]) // the Java Broker may already have delivered more
 		require.Eventually(t, func() bool {
 			_, end, err := c.Range("%DLQ%"+group, 0)
 			return err == nil && end > 0
