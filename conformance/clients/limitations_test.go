@@ -24,6 +24,11 @@ var limitations = []limitation{
 		"If its commit fails during the restart, this client gets no check, because it does not reopen its Telemetry stream.",
 		"如果提交在重启期间失败，该客户端收不到回查，因为它不会重新打开 Telemetry 流。",
 	}},
+	// Its commit fails if gRPC is still waiting to reconnect, and only its periodic settings request reopens the stream.
+	{"(restart|rolling)-txn_grpc-python", text{
+		"If its commit fails, checks wait until this client reopens its Telemetry stream, which it tries every 5 minutes.",
+		"如果提交失败，回查要等到该客户端重新打开 Telemetry 流；它每 5 分钟尝试一次。",
+	}},
 }
 
 // limitationOf returns the index of the cell's limitation, or -1.
