@@ -239,16 +239,35 @@ func TestAStoreWithoutQueuesAndCatalogNeedsItsArchive(t *testing.T) {
 		own, other := n.bucket, withArchived(t)
 		other.stop()
 		own.state.Store(down)
-		for _, n.bucket = range []*bucket{newNode(t).bucket, other.bucket, own} {
+		for _, n.bucket = range []*bucket{newNode(t).bucket, other.bucket} {
 			require.ErrorContains(t, n.runBriefly(), "the archive must be readable")
 			require.ErrorContains(t, n.repair(false), "the archive must be readable")
 		}
+		n.bucket = own
+		require.ErrorContains(t, n.repair(false), "the archive must be readable")
+		require.NoError(t, n.runBriefly(), "a shutdown ends the retries")
 		own.state.Store(hanging)
 		require.NoError(t, n.runBriefly(), "a shutdown ends the wait")
 		own.state.Store(0)
 		n.restart()
 		require.EqualValues(t, 12, n.committed())
 		n.requireOwner()
+	})
+}
+
+// A full disk and a power loss suffice to damage both the queues and the catalog.
+func TestAStartThatNeedsTheArchiveWaitsDuringItsOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.lose("consumequeue/T archive.catalog")
+		n.bucket.state.Store(down)
+		began := time.Now()
+		time.AfterFunc(20*time.Second, func() { n.bucket.state.Store(0) })
+		n.restart()
+		require.GreaterOrEqual(t, time.Since(began), 20*time.Second, "the Broker has not served without its queue")
+		require.EqualValues(t, 12, n.committed())
+		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
 	})
 }
 

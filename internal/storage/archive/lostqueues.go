@@ -147,11 +147,11 @@ func (a *Archive) completeCatalog(ctx context.Context, s QueueSearch) (*Contents
 	return c, cmp.Or(err, unreadable)
 }
 
-// Source returns the configured archive. Its Open calls onOpen first.
+// Source returns the configured archive, whose reads wait during an outage. Its Open calls onOpen first.
 func (a *Archive) Source(onOpen func()) Source {
 	return Source{Location: a.cfg.Location, Endpoint: a.cfg.Endpoint, Explicit: a.cfg.Explicit, Open: func() (Objects, error) {
 		onOpen()
-		return a.objects, nil
+		return retryingObjects{Objects: a.objects, clock: a.deps.Clock, log: a.deps.Log}, nil
 	}}
 }
 
