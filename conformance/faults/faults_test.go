@@ -64,6 +64,10 @@ func (s *scene) awaitFindingThatSays(id, level, text string) (finding, diagnosis
 			own := slices.DeleteFunc(slices.Clone(d.Findings), func(f finding) bool {
 				return strings.HasSuffix(f.Subject, "x") && f.Subject != s.topic && f.Subject != s.group
 			})
+			for _, command := range []string{"consumerProgress", "consumerConnection"} {
+				out, errs, _ := s.mqadmin(command, "-g", s.group)
+				s.t.Logf("%s:\n%s%s", command, out, errs)
+			}
 			s.t.Fatalf("no finding %s at level %s with %q; the doctor reports %+v and has not checked %q", id, level, text, own, d.Unchecked)
 		}
 	}
