@@ -129,3 +129,16 @@ func TestAPullConsumerStartsAtTheFirstMessageOfARecreatedTopic(t *testing.T) {
 	lite := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription|protocol.PullFlagLite)
 	require.Len(t, bodiesOf(t, w.mustServe(protocol.PullMessage, pullFields("T", end, lite), "").Body), 2)
 }
+
+func TestAPullConsumerKeepsItsStartWhenAnotherGroupGetsALaterEnd(t *testing.T) {
+	const queue = "consumerGroup=G topic=T queueId=0"
+	w := dial(t, newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), nil), "10911")
+	w.makeTopic(1)
+	require.Equal(t, protocol.QueryNotFound, w.call(protocol.QueryConsumerOffset, queue, "").Code)
+	for range 2 {
+		w.sendTo(0)
+		w.mustServe(protocol.GetMaxOffset, queue, "")
+	}
+	lite := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription|protocol.PullFlagLite)
+	require.Len(t, bodiesOf(t, w.mustServe(protocol.PullMessage, pullFields("T", 1, lite), "").Body), 2)
+}

@@ -44,7 +44,7 @@ func (t *Tracker) PullOffset(peerID uint64, req *protocol.Command, h *protocol.P
 	if !ok {
 		return h.QueueOffset
 	}
-	if queried, ok := t.queried.peek(key, t.deps.Clock.Now()); !ok || queried != h.QueueOffset {
+	if queried, ok := t.queried.peek(key, t.deps.Clock.Now()); !ok || h.QueueOffset > queried { // another group may have got a later end
 		return h.QueueOffset
 	}
 	if committed, ok := t.deps.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok && !t.IsBroadcasting(h.ConsumerGroup) {

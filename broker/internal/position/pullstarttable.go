@@ -15,7 +15,7 @@ import (
 const (
 	// pullStartTTL covers the wait of a pull task for a thread. By default, 20 threads each wait 20 s in an idle queue.
 	pullStartTTL = 20 * time.Minute
-	// maxPullStarts limits the table. Further consumers start at the queue's end.
+	// maxPullStarts limits the table. Starts that no pull follows, as after the queries of a monitor, must not keep out new ones.
 	maxPullStarts = 1 << 16
 )
 
@@ -30,8 +30,11 @@ type pullStarts struct {
 func (s *pullStarts) add(key peerQueue, group string, offset int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.entries[key][group]; ok || s.size.Load() >= maxPullStarts {
+	if _, ok := s.entries[key][group]; ok {
 		return
+	}
+	if s.size.Load() >= maxPullStarts {
+		s.evictLocked()
 	}
 	if s.entries == nil {
 		s.entries = map[peerQueue]map[string]peerOffset{}
@@ -41,6 +44,18 @@ func (s *pullStarts) add(key peerQueue, group string, offset int64, now time.Tim
 	}
 	s.entries[key][strings.Clone(group)] = peerOffset{offset, now.Add(pullStartTTL)}
 	s.size.Add(1)
+}
+
+// evictLocked removes a random start.
+func (s *pullStarts) evictLocked() {
+	for key, groups := range s.entries {
+		for group := range groups {
+			delete(groups, group)
+			s.size.Add(-1)
+			return
+		}
+		delete(s.entries, key)
+	}
 }
 
 func (s *pullStarts) peek(key peerQueue, group string) (int64, bool) {

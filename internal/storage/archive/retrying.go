@@ -7,8 +7,6 @@ package archive
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -22,7 +20,7 @@ const (
 	attemptsPerLogLine = 15
 )
 
-// retryingObjects repeats a failed List or ReadAt until the context ends, unless the object is missing or cold.
+// retryingObjects repeats a failed List or ReadAt until the context ends, unless the object is missing, cold or damaged.
 type retryingObjects struct {
 	Objects
 	clock clockwork.Clock
@@ -44,7 +42,7 @@ func (o retryingObjects) ReadAt(ctx context.Context, name string, p []byte, offs
 func (o retryingObjects) retry(ctx context.Context, request func() error) error {
 	for attempt := 0; ; attempt++ {
 		err := request()
-		if err == nil || ctx.Err() != nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCold) {
+		if err == nil || ctx.Err() != nil || isObjectFault(err) {
 			return err
 		}
 		if attempt%attemptsPerLogLine == 0 {
