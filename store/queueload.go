@@ -106,10 +106,10 @@ func (u newestEntry) end() int64 { return u.phyOffset + int64(u.size) }
 
 // load opens the queues found in the directories. It returns the newest entry of all queues, and the invalid files,
 // which it excludes from the queues.
-func (t *queueTable) load(durable bool, warn warnFunc, progress func(done int)) (newest newestEntry, invalid []string, err error) {
+func (t *queueTable) load(durable bool, warn warnFunc, progress func(done int)) (newest newestEntry, invalid invalidFiles, err error) {
 	dirs, err := t.list(warn, progress)
 	if err != nil {
-		return newest, nil, err
+		return newest, invalid, err
 	}
 	if size := usualFileSize(dirs, t.fileSize); size != t.fileSize {
 		warn(t.dir, fmt.Sprintf("existing consume queue files have %d bytes, not mappedFileSizeConsumeQueue=%d; keeping the existing size", size, t.fileSize))
@@ -118,7 +118,7 @@ func (t *queueTable) load(durable bool, warn warnFunc, progress func(done int)) 
 	for i := range dirs {
 		good, bad := inOrder(dirs[i].files, t.fileSize)
 		dirs[i].files = good
-		invalid = appendInvalid(invalid, bad, warn)
+		invalid.add(bad, warn)
 	}
 	queues, last, exts := make([]*queue, len(dirs)), make([]cqEntry, len(dirs)), make([][]offsetFile, len(dirs))
 	err = parallelFor(len(dirs), func(i int) (err error) {
@@ -127,10 +127,10 @@ func (t *queueTable) load(durable bool, warn warnFunc, progress func(done int)) 
 		return err
 	})
 	if err != nil {
-		return newest, nil, err
+		return newest, invalid, err
 	}
 	for _, bad := range exts {
-		invalid = appendInvalid(invalid, bad, warn)
+		invalid.add(bad, warn)
 	}
 	for i, u := range last {
 		if u.valid() && !u.isBlank() && u.phyOffset >= newest.phyOffset {
@@ -141,13 +141,21 @@ func (t *queueTable) load(durable bool, warn warnFunc, progress func(done int)) 
 	return newest, invalid, nil
 }
 
-// appendInvalid logs a queue's invalid files and appends their names, newest first.
-func appendInvalid(invalid []string, files []offsetFile, warn warnFunc) []string {
+// invalidFiles are the consume queue files that recovery removes.
+type invalidFiles struct {
+	names   []string // of each queue newest first
+	corrupt bool     // a queue's oldest invalid file is not empty, so it is not one whose creation was interrupted
+}
+
+// add logs and records the invalid files of one queue.
+func (v *invalidFiles) add(files []offsetFile, warn warnFunc) {
 	for _, f := range slices.Backward(files) {
 		warn(f.name(), "removing an invalid consume queue file; its contents are rebuilt from the commit log")
-		invalid = append(invalid, f.name())
+		v.names = append(v.names, f.name())
 	}
-	return invalid
+	if len(files) > 0 && files[0].size > 0 {
+		v.corrupt = true
+	}
 }
 
 // openQueue determines a queue's offset range, and returns the queue, its last entry and its invalid extension files.
@@ -227,11 +235,16 @@ func (t *queueTable) compare(l *queueList) (dir string, lost bool) {
 	}
 	for i := range l.queues {
 		e := &l.queues[i]
-		q := t.get(e.topic, e.id)
-		if q == nil || q.end.Load() < e.end || q.min.Load() > e.min {
+		if t.lacksEntriesOf(*e) {
 			return t.queueDir(e.topic, e.id), true
 		}
-		q.listedEnd = e.end
+		t.get(e.topic, e.id).listedEnd = e.end
 	}
 	return "", false
+}
+
+// lacksEntriesOf reports whether a queue has lost entries since the list was written.
+func (t *queueTable) lacksEntriesOf(e listedQueue) bool {
+	q := t.get(e.topic, e.id)
+	return q == nil || q.end.Load() < e.end || q.min.Load() > e.min
 }

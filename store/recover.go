@@ -34,6 +34,8 @@ type recovery struct {
 	toRemove     []string // invalid consume queue and index files
 	queueState   archive.QueueState
 
+	onlyUnfinishedFiles bool // there are invalid consume queue files, but the crash explains them all
+
 	savedMarker     []byte         // original contents of the marker, restored if startup fails
 	savedCheckpoint javaCheckpoint // original contents of the checkpoint, restored if startup fails
 

@@ -26,10 +26,12 @@ func (r *recovery) openQueues() (err error) {
 		q.adopt(r.list)
 		return nil
 	}
-	r.newest, r.toRemove, err = q.load(r.shutdown == shutdownClean, r.warn, func(done int) { r.logProgress("reading the consume queue directories", int64(done), 0) })
+	var invalid invalidFiles
+	r.newest, invalid, err = q.load(r.shutdown == shutdownClean, r.warn, func(done int) { r.logProgress("reading the consume queue directories", int64(done), 0) })
 	if err != nil {
 		return err
 	}
+	r.toRemove, r.onlyUnfinishedFiles = invalid.names, r.areUnfinished(invalid)
 	if !r.converted.Queues && (len(r.toRemove) > 0 || r.newest.size == 0) {
 		r.converted.QueuedTo = 0 // Java's files are damaged or were removed
 	}
@@ -50,19 +52,34 @@ func (r *recovery) openQueues() (err error) {
 	return nil
 }
 
+// areUnfinished reports whether the last shutdown explains all invalid files: a crash leaves a new file empty. Its entries were
+// never flushed, so retention has not deleted their records.
+func (r *recovery) areUnfinished(invalid invalidFiles) bool {
+	if len(invalid.names) == 0 || invalid.corrupt || r.shutdown == shutdownClean {
+		return false
+	}
+	if r.list != nil {
+		return !r.fullScan() && !slices.ContainsFunc(r.list.queues, r.s.queues.lacksEntriesOf)
+	}
+	// A nearly full disk deletes records even if the fsync of their entries fails. An interrupted rebuild sets both flags.
+	return !r.oldMarker.crashed || r.oldMarker.queuesInvalid
+}
+
 // assessQueues decides whether queues may be missing. It must precede openIndex, which can also require a full scan.
 func (r *recovery) assessQueues() archive.QueueState {
 	earlier := r.oldMarker.unreported.queues
 	switch {
 	case r.s.log.minOffset() == 0: // the commit log has every record
 		return archive.QueuesVerified
-	case r.list != nil && !r.fullScan():
+	case r.list != nil && (!r.fullScan() || r.onlyUnfinishedFiles):
 		return earlier
 	case !r.fromList && r.newest.size == 0: // no queue is left
 		return archive.QueuesDamaged
 	case r.oldMarker.queuesAreFromJava(r.usedByJava()):
 		return archive.QueuesFromJava
-	case len(r.toRemove) > 0 || r.list != nil || r.ownFilesLost || (!r.markerIntact && archive.MayHaveObjects(r.s.deps.FS, r.s.root)):
+	case len(r.toRemove) > 0 && !r.onlyUnfinishedFiles:
+		return archive.QueuesDamaged
+	case r.list != nil || r.ownFilesLost || (!r.markerIntact && archive.MayHaveObjects(r.s.deps.FS, r.s.root)):
 		return archive.QueuesDamaged
 	}
 	return max(earlier, archive.QueuesUnverified)

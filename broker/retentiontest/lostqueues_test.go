@@ -255,7 +255,6 @@ func TestAStoreWithoutQueuesAndCatalogNeedsItsArchive(t *testing.T) {
 	})
 }
 
-// A full disk and a power loss suffice to damage both the queues and the catalog.
 func TestAStartThatNeedsTheArchiveWaitsDuringItsOutage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)
@@ -266,6 +265,58 @@ func TestAStartThatNeedsTheArchiveWaitsDuringItsOutage(t *testing.T) {
 		time.AfterFunc(20*time.Second, func() { n.bucket.state.Store(0) })
 		n.restart()
 		require.GreaterOrEqual(t, time.Since(began), 20*time.Second, "the Broker has not served without its queue")
+		require.EqualValues(t, 12, n.committed())
+		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+	})
+}
+
+// crashWithEmptyFile leaves what a power loss can: an empty consume queue file, and zeros at the end of the catalog.
+func (n *node) crashWithEmptyFile(name string) {
+	crashed := n.disk.Clone()
+	n.stop()
+	n.disk = crashed
+	n.deps.Host.BootID = "next boot"
+	require.NoError(n.t, n.disk.MkdirAll(path.Dir(name)))
+	require.NoError(n.t, vfs.WriteFile(n.disk, name, nil))
+	catalog, err := vfs.ReadFile(n.disk, "/store/archive.catalog")
+	require.NoError(n.t, err)
+	require.NoError(n.t, vfs.WriteFile(n.disk, "/store/archive.catalog", append(catalog, make([]byte, 100)...)))
+}
+
+func TestAPowerLossDoesNotMakeAStartDependOnTheArchive(t *testing.T) {
+	t.Parallel()
+	for name, beforeCrash := range map[string]func(n *node){
+		"with a queue list": func(*node) {},
+		"without a queue list": func(n *node) {
+			n.send("Other", 0, "", "deleted")
+			n.must(protocol.DeleteTopicInBroker, "topic=Other", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				beforeCrash(n)
+				n.crashWithEmptyFile("/store/consumequeue/T/1/00000000000000000000")
+				n.bucket.state.Store(down)
+				began := time.Now()
+				time.AfterFunc(20*time.Second, func() { n.bucket.state.Store(0) })
+				n.restart()
+				require.Less(t, time.Since(began), 20*time.Second)
+				time.Sleep(time.Minute) // virtual time
+				n.requireOwner()
+			})
+		})
+	}
+}
+
+func TestAPowerLossDoesNotExplainAnEmptyFileOfAListedQueue(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n := withArchived(t)
+		n.commit(12)
+		n.restart()
+		n.crashWithEmptyFile(firstQueueFile)
+		n.lose("archive.catalog")
+		n.restart()
 		require.EqualValues(t, 12, n.committed())
 		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
 	})
