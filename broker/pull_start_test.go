@@ -36,7 +36,7 @@ func TestAPullConsumerGetsTheMessagesThatArriveWhileItStarts(t *testing.T) {
 	query, end := queryWith(""), serve(protocol.GetMaxOffset, queue, "")
 	join := serve(protocol.HeartBeat, "", clustering)
 	joinBroadcast := serve(protocol.HeartBeat, "", strings.Replace(clustering, protocol.Clustering, protocol.Broadcasting, 1))
-	wait := func(minutes int) step {
+	wait := func(minutes int, join step) step {
 		return func(w *testConn) {
 			for range minutes {
 				time.Sleep(time.Minute) // virtual time
@@ -65,7 +65,7 @@ func TestAPullConsumerGetsTheMessagesThatArriveWhileItStarts(t *testing.T) {
 	}{
 		"assigned queues":                 {before: []step{query}, after: []step{end}, delivered: true},
 		"Java 5.0.0":                      {before: []step{queryWith("setZeroIfNotFound=false")}, after: []step{end}, delivered: true},
-		"a pull task that waits":          {before: []step{join, query, end}, after: []step{wait(19), query, end}, delivered: true},
+		"a pull task that waits":          {before: []step{join, query, end}, after: []step{wait(19, join), query, end}, delivered: true},
 		"broadcasting":                    {before: []step{joinBroadcast, end}, after: []step{joinBroadcast, end}, delivered: true},
 		"the Go client":                   {before: []step{query}, after: []step{end}, language: protocol.LangGo, fields: plain, delivered: true},
 		"long polling":                    {before: []step{query}, after: []step{end}, fields: suspending, delivered: true},
@@ -80,7 +80,8 @@ func TestAPullConsumerGetsTheMessagesThatArriveWhileItStarts(t *testing.T) {
 		"seekToEnd":                       {before: []step{query}, after: []step{end, serve(protocol.GetMinOffset, queue, ""), end}},
 		"a start at a timestamp":          {before: []step{query}, after: []step{search}},
 		"a consumer that has pulled":      {before: []step{query}, after: []step{pullAs("G"), query, end}},
-		"a much later start":              {before: []step{query}, after: []step{wait(21), query, end}},
+		"a return from a slave":           {before: []step{joinBroadcast, pullAs("G"), wait(25, joinBroadcast)}, after: []step{end}},
+		"a much later start":              {before: []step{query}, after: []step{wait(21, join), query, end}},
 	} {
 		for _, old := range []int64{0, 1} { // messages in the queue, which are not recent
 			t.Run(fmt.Sprint(name, " after ", old), func(t *testing.T) {
@@ -141,4 +142,17 @@ func TestAPullConsumerKeepsItsStartWhenAnotherGroupGetsALaterEnd(t *testing.T) {
 	}
 	lite := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription|protocol.PullFlagLite)
 	require.Len(t, bodiesOf(t, w.mustServe(protocol.PullMessage, pullFields("T", 1, lite), "").Body), 2)
+}
+
+func TestAPullAtAChosenOffsetBeforeTheQueriedEndIsNotMoved(t *testing.T) {
+	const queue = "consumerGroup=G topic=T queueId=0"
+	w := dial(t, newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), nil), "10911")
+	w.makeTopic(1)
+	w.language = protocol.LangGo
+	require.Equal(t, protocol.QueryNotFound, w.call(protocol.QueryConsumerOffset, queue, "").Code)
+	w.sendTo(0)
+	w.sendTo(0)
+	w.mustServe(protocol.GetMaxOffset, queue, "")
+	plain := fmt.Sprint("sysFlag=", protocol.PullFlagSubscription)
+	require.Len(t, bodiesOf(t, w.mustServe(protocol.PullMessage, pullFields("T", 1, plain), "").Body), 1)
 }

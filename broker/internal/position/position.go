@@ -128,7 +128,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
 			t.starts.expire(t.deps.Clock.Now())
-			t.pullStarts.expire(t.deps.Clock.Now())
+			t.expirePullStarts()
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
 			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)

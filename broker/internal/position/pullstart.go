@@ -18,6 +18,14 @@ func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32
 	}
 }
 
+// expirePullStarts also reports the starts that the full table has dropped since the last call.
+func (t *Tracker) expirePullStarts() {
+	if evicted := t.pullStarts.expire(t.deps.Clock.Now()); evicted > 0 {
+		t.deps.Log.Warn().Int("queues", evicted).Int("limit", maxPullStarts).
+			Msg("too many offset queries of groups without an offset; a new pull consumer may skip the messages that arrive while it starts")
+	}
+}
+
 // subscribePull is called for each heartbeat of a pull consumer. In broadcasting mode its offsets are local, so it sends no query.
 func (t *Tracker) subscribePull(peerID uint64, data *protocol.ConsumerData) {
 	if data.MessageModel != protocol.Broadcasting {
@@ -32,19 +40,15 @@ func (t *Tracker) subscribePull(peerID uint64, data *protocol.ConsumerData) {
 	}
 }
 
-// PullOffset returns where a pull reads: at its own offset or, if that is the end that its library has just requested, at the
-// recorded start. Only Java's lite pull consumer and the Go client request the end themselves, not their applications.
+// PullOffset returns where a pull reads: at its own offset or, if its library has just received that offset as the end of the
+// queue, at the recorded start. Only Java's lite pull consumer and the Go client request the end themselves, not their applications.
 func (t *Tracker) PullOffset(peerID uint64, req *protocol.Command, h *protocol.PullHeader) int64 {
 	libraryChooses := h.SysFlag&protocol.PullFlagLite != 0 || req.Language == protocol.LangGo
 	if !libraryChooses || h.SysFlag&protocol.PullFlagCommitOffset != 0 {
 		return h.QueueOffset
 	}
-	key := peerQueue{peerID, h.Topic, h.QueueID}
-	start, ok := t.pullStarts.peek(key, h.ConsumerGroup)
+	start, ok := t.pullStarts.find(peerQueue{peerID, h.Topic, h.QueueID}, h.ConsumerGroup, h.QueueOffset, t.deps.Clock.Now())
 	if !ok {
-		return h.QueueOffset
-	}
-	if queried, ok := t.queried.peek(key, t.deps.Clock.Now()); !ok || h.QueueOffset > queried { // another group may have got a later end
 		return h.QueueOffset
 	}
 	if committed, ok := t.deps.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok && !t.IsBroadcasting(h.ConsumerGroup) {
@@ -53,9 +57,14 @@ func (t *Tracker) PullOffset(peerID uint64, req *protocol.Command, h *protocol.P
 	return min(start, h.QueueOffset)
 }
 
-// NotePull is called after each read for a pull. A start that is recorded later is not before the consumer's next offset.
+// NotePull is called after each read for a pull. Only the first pull of a consumer may be moved.
 func (t *Tracker) NotePull(peerID uint64, h *protocol.PullHeader) {
-	if h.SysFlag&protocol.PullFlagCommitOffset == 0 { // otherwise it is a push consumer
-		t.pullStarts.forget(peerQueue{peerID, h.Topic, h.QueueID}, h.ConsumerGroup)
+	key := peerQueue{peerID, h.Topic, h.QueueID}
+	switch {
+	case h.SysFlag&protocol.PullFlagCommitOffset != 0: // a push consumer
+	case t.IsBroadcasting(h.ConsumerGroup): // its heartbeats continue while it reads from a slave
+		t.pullStarts.markPulled(key, h.ConsumerGroup, t.deps.Clock.Now())
+	default:
+		t.pullStarts.forget(key, h.ConsumerGroup)
 	}
 }

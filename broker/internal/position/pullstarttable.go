@@ -5,7 +5,8 @@
 package position
 
 import (
-	"maps"
+	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,54 +18,93 @@ const (
 	pullStartTTL = 20 * time.Minute
 	// maxPullStarts limits the table. Starts that no pull follows, as after the queries of a monitor, must not keep out new ones.
 	maxPullStarts = 1 << 16
+	// maxQueriedEnds is the number of ends that are kept for one connection and queue. Each of its groups may get another one.
+	maxQueriedEnds = 16
+	// hasPulled replaces a start that must not be recorded again. No pull is moved to it.
+	hasPulled = math.MaxInt64
 )
+
+// queueStarts are the starts in one queue of the groups on one connection.
+type queueStarts struct {
+	groups map[string]peerOffset // never empty
+	ends   []peerOffset          // the responses to GET_MAX_OFFSET, which names no group; oldest first
+}
 
 // pullStarts is safe for concurrent use.
 type pullStarts struct {
 	size    atomic.Int64 // the number of starts, so that pulls do not lock an empty table
 	mu      sync.Mutex
-	entries map[peerQueue]map[string]peerOffset
+	entries map[peerQueue]*queueStarts
+	evicted int // since the last call of expire
 }
 
-// add records a start unless the group has one.
+// add records a start unless the group has one. It renews hasPulled.
 func (s *pullStarts) add(key peerQueue, group string, offset int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.entries[key][group]; ok {
+	if start, ok := s.startLocked(key, group); ok {
+		if start == hasPulled {
+			s.entries[key].groups[strings.Clone(group)] = peerOffset{hasPulled, now.Add(pullStartTTL)}
+		}
 		return
 	}
 	if s.size.Load() >= maxPullStarts {
 		s.evictLocked()
 	}
 	if s.entries == nil {
-		s.entries = map[peerQueue]map[string]peerOffset{}
+		s.entries = map[peerQueue]*queueStarts{}
 	}
 	if s.entries[key] == nil {
-		s.entries[key] = map[string]peerOffset{}
+		s.entries[key] = &queueStarts{groups: map[string]peerOffset{}}
 	}
-	s.entries[key][strings.Clone(group)] = peerOffset{offset, now.Add(pullStartTTL)}
+	s.entries[key].groups[strings.Clone(group)] = peerOffset{offset, now.Add(pullStartTTL)}
 	s.size.Add(1)
 }
 
 // evictLocked removes a random start.
 func (s *pullStarts) evictLocked() {
-	for key, groups := range s.entries {
-		for group := range groups {
-			delete(groups, group)
-			s.size.Add(-1)
+	for key, queue := range s.entries {
+		for group := range queue.groups {
+			s.forgetLocked(key, group)
+			s.evicted++
 			return
 		}
-		delete(s.entries, key)
 	}
 }
 
-func (s *pullStarts) peek(key peerQueue, group string) (int64, bool) {
+// noteEnd records a response to GET_MAX_OFFSET if the connection has a start in that queue.
+func (s *pullStarts) noteEnd(key peerQueue, offset int64, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	queue := s.entries[key]
+	if queue == nil {
+		return
+	}
+	queue.ends = slices.DeleteFunc(queue.ends, func(end peerOffset) bool { return end.offset == offset })
+	if len(queue.ends) == maxQueriedEnds {
+		queue.ends = slices.Delete(queue.ends, 0, 1)
+	}
+	queue.ends = append(queue.ends, peerOffset{offset, now.Add(peerOffsetTTL)})
+}
+
+// find returns a group's start if the connection has recently received pullOffset as the end of the queue.
+func (s *pullStarts) find(key peerQueue, group string, pullOffset int64, now time.Time) (int64, bool) {
 	if s.size.Load() == 0 {
 		return 0, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	start, ok := s.entries[key][group]
+	start, ok := s.startLocked(key, group)
+	isPulled := func(end peerOffset) bool { return end.offset == pullOffset && !now.After(end.expires) }
+	return start, ok && slices.ContainsFunc(s.entries[key].ends, isPulled)
+}
+
+func (s *pullStarts) startLocked(key peerQueue, group string) (int64, bool) {
+	queue := s.entries[key]
+	if queue == nil {
+		return 0, false
+	}
+	start, ok := queue.groups[group]
 	return start.offset, ok
 }
 
@@ -74,9 +114,27 @@ func (s *pullStarts) forget(key peerQueue, group string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.entries[key][group]; ok {
-		s.size.Add(-1)
-		delete(s.entries[key], group) // expire removes the map if it is empty
+	if _, ok := s.startLocked(key, group); ok {
+		s.forgetLocked(key, group)
+	}
+}
+
+// markPulled replaces a group's start by hasPulled.
+func (s *pullStarts) markPulled(key peerQueue, group string, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if start, ok := s.startLocked(key, group); ok && start != hasPulled {
+		s.entries[key].groups[strings.Clone(group)] = peerOffset{hasPulled, now.Add(pullStartTTL)}
+	}
+}
+
+// forgetLocked removes a start that exists.
+func (s *pullStarts) forgetLocked(key peerQueue, group string) {
+	groups := s.entries[key].groups
+	delete(groups, group)
+	s.size.Add(-1)
+	if len(groups) == 0 {
+		delete(s.entries, key)
 	}
 }
 
@@ -84,34 +142,40 @@ func (s *pullStarts) forget(key peerQueue, group string) {
 func (s *pullStarts) forgetQueue(key peerQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deleteLocked(key, func(string, peerOffset) bool { return true })
+	s.forgetQueueLocked(key)
+}
+
+func (s *pullStarts) forgetQueueLocked(key peerQueue) {
+	if queue := s.entries[key]; queue != nil {
+		s.size.Add(-int64(len(queue.groups)))
+		delete(s.entries, key)
+	}
 }
 
 func (s *pullStarts) forgetTopic(topic string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key := range s.entries {
-		s.deleteLocked(key, func(string, peerOffset) bool { return key.topic == topic })
+		if key.topic == topic {
+			s.forgetQueueLocked(key)
+		}
 	}
 }
 
-func (s *pullStarts) expire(now time.Time) {
+// expire removes the expired starts, and returns how many others were evicted since its last call.
+func (s *pullStarts) expire(now time.Time) (evicted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for key := range s.entries {
-		s.deleteLocked(key, func(_ string, start peerOffset) bool { return now.After(start.expires) })
+	for key, queue := range s.entries {
+		for group, start := range queue.groups {
+			if now.After(start.expires) {
+				s.forgetLocked(key, group)
+			}
+		}
 	}
 	if len(s.entries) == 0 {
 		s.entries = nil // free the memory, because a Go map never shrinks
 	}
-}
-
-func (s *pullStarts) deleteLocked(key peerQueue, matches func(group string, start peerOffset) bool) {
-	groups := s.entries[key]
-	before := len(groups)
-	maps.DeleteFunc(groups, matches)
-	s.size.Add(int64(len(groups) - before))
-	if len(groups) == 0 {
-		delete(s.entries, key)
-	}
+	evicted, s.evicted = s.evicted, 0
+	return evicted
 }

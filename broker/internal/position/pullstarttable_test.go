@@ -17,12 +17,13 @@ func TestAFullTableAcceptsANewPullStart(t *testing.T) {
 	}
 	key := peerQueue{0, "T", 1}
 	starts.add(key, "G", 7, now)
-	start, ok := starts.peek(key, "G")
+	starts.noteEnd(key, 9, now)
+	start, ok := starts.find(key, "G", 9, now)
 	require.True(t, ok)
 	require.EqualValues(t, 7, start)
 	require.EqualValues(t, maxPullStarts, starts.size.Load())
 
-	starts.expire(now.Add(pullStartTTL + time.Second))
+	require.Equal(t, 1, starts.expire(now.Add(pullStartTTL+time.Second)), "evicted starts")
 	require.Zero(t, starts.size.Load())
 	require.Nil(t, starts.entries)
 }

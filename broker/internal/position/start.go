@@ -155,6 +155,7 @@ func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
 	if !ok {
 		offset = t.queueEnd(topic, queueID)
 	}
+	t.pullStarts.noteEnd(peerQueue{peerID, topic, queueID}, offset, t.deps.Clock.Now())
 	t.noteQueried(peerID, topic, queueID, offset)
 	return offset
 }
