@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -61,4 +62,40 @@ func TestABroadcastConsumerThatLosesItsOffsetSkipsMessages(t *testing.T) {
 	f.send(4, "TAGS=a")
 	f.pull(end(), "")
 	require.Equal(t, map[string]int64{"T/G/" + diagnostics.CauseStartOffset: 4}, discardCounts(f.Broker))
+}
+
+func TestTheFirstCommitReplacesTheEstimatedStartOfAGroup(t *testing.T) {
+	t.Parallel()
+	for name, hideStart := range map[string]func(*discardFixture){
+		"the pull is not yet counted as delivered": func(f *discardFixture) { f.offsets.CommitPull("G", "T", 0, 4) },
+		"another queue has an offset": func(f *discardFixture) {
+			f.offsets.Commit("G", "T", 1, 0)
+			require.EqualValues(f.t, 4, f.pull(0, ""))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := &discardFixture{bareBroker: newBareBroker(t, nil)}
+			runStore(t, f.Broker)
+			f.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", "readQueueNums=2 writeQueueNums=2"), "")
+			f.send(4, "TAGS=a")
+			heartbeat := strings.Replace(heartbeatBody("cid", "G", 0, false, "T"), protocol.ConsumeFromLastOffset, protocol.ConsumeFromFirstOffset, 1)
+			f.mustCall(protocol.HeartBeat, "", heartbeat)
+			progress := func() diagnostics.QueueProgress {
+				var status protocol.KVTable
+				var report diagnostics.BrokerReport
+				require.NoError(t, fastjson.Unmarshal(f.mustCall(protocol.GetBrokerRuntimeInfo, diagnostics.Field+"=true", "").Body, &status))
+				require.NoError(t, fastjson.Unmarshal([]byte(status.Table[diagnostics.Field]), &report))
+				require.Len(t, report.Consumption.Groups["G"].Queues, 1)
+				return report.Consumption.Groups["G"].Queues[0]
+			}
+			hideStart(f)
+			require.EqualValues(t, -1, progress().Next, "the estimated start is the end of the queue")
+
+			f.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=0", "")
+			q := progress()
+			require.Zero(t, q.Next, "the first message is not consumed")
+			require.EqualValues(t, 4, q.Inflight)
+			require.False(t, q.Moved)
+		})
+	}
 }

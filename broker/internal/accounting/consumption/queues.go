@@ -44,7 +44,12 @@ func (o *Observer) sample(readings []reading) {
 			}
 			p := o.positions[q]
 			if p != nil && p.offset < 0 && offset <= p.next {
-				p.offset = offset // no progress: a Java client commits its start offset once it has reported its status
+				// The first commit is no progress: clients also commit their start offset. It replaces the estimate of startOf,
+				// which may be beyond an unconsumed message.
+				p.offset = offset
+				if offset >= 0 {
+					p.next = offset
+				}
 			}
 			if p == nil || p.offset != offset || p.expression != r.expression() || p.next > end {
 				p = &position{offset: offset, sinceMs: nowMs, moved: p != nil, expression: r.expression(), next: offset}
