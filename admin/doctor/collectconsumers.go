@@ -109,8 +109,14 @@ func (l *collector) queryConsumers() {
 	a.Ctx = ctx
 	ask.Each(due, func(_ int, g *Group) {
 		if n := int64(g.Consumers()); queried.Add(n)-n < maxQueriedConsumers && a.Clock.Since(began) < a.Timeout {
-			g.reported = l.collectReports(&a, g, clients)
-			g.reported.at, g.reported.timedOut = l.At, g.reported.differ == nil && a.Clock.Since(began) >= a.Timeout
+			startedLate := a.Clock.Since(began) > a.Timeout/2
+			reports := l.collectReports(&a, g, clients)
+			expired := reports.differ == nil && a.Clock.Since(began) >= a.Timeout
+			if expired && startedLate { // other groups have used most of the timeout, so this one stays due and is queried before them
+				return
+			}
+			g.reported = reports
+			g.reported.at, g.reported.timedOut = l.At, expired
 		}
 	})
 	for _, g := range due { // includes the groups whose turn did not come

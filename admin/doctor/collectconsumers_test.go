@@ -84,3 +84,20 @@ func TestAClientThatTimesOutIsNamedAndNotQueriedAgainSoon(t *testing.T) {
 		require.EqualValues(t, 21, c.queries.Load())
 	})
 }
+
+func TestAGroupWhoseQueryStartsLateIsQueriedInTheNextSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedClient(600 * time.Millisecond) // the second batch of concurrent queries exceeds the shared timeout
+		for name, g := range c.Brokers["a:1"].Groups {
+			g.Clients = []string{name}
+		}
+		s := c.look(t.Context(), nil)
+		require.NotContains(t, unchecked(s), "did not respond")
+		require.Contains(t, unchecked(s), "have not been queried yet")
+		s = c.look(t.Context(), s)
+		require.Len(t, s.Groups, 20)
+		for _, g := range s.Groups {
+			require.Len(t, g.reported.members, 1, g.Name)
+		}
+	})
+}
