@@ -61,8 +61,7 @@ func (r *recovery) areUnfinished(invalid invalidFiles) bool {
 	if r.list != nil {
 		return !r.fullScan() && !slices.ContainsFunc(r.list.queues, r.s.queues.lacksEntriesOf)
 	}
-	// A nearly full disk deletes records even if the fsync of their entries fails. An interrupted rebuild sets both flags.
-	return !r.oldMarker.crashed || r.oldMarker.queuesInvalid
+	return !r.oldMarker.crashed // a nearly full disk deletes records even if the fsync of their entries has failed
 }
 
 // assessQueues decides whether queues may be missing. It must precede openIndex, which can also require a full scan.

@@ -69,6 +69,12 @@ func (n *node) runJava() {
 	require.NoError(n.t, vfs.WriteFileAtomic(n.disk, "/store/checkpoint", checkpoint))
 }
 
+// invalidateQueueList deletes a topic, which also saves the offsets.
+func (n *node) invalidateQueueList() {
+	n.send("Other", 0, "", "deleted")
+	n.must(protocol.DeleteTopicInBroker, "topic=Other", "")
+}
+
 func (n *node) failWrites(prefix string) {
 	n.disk.SetFault(func(op vfs.Op) error {
 		if op.Changes() && strings.HasPrefix(op.Name, prefix) {
@@ -207,8 +213,7 @@ func TestALostQueueIsRestoredAfterAKillWithoutAQueueList(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n := withArchived(t)
 		n.commit(12)
-		n.send("Other", 0, "", "deleted")
-		n.must(protocol.DeleteTopicInBroker, "topic=Other", "") // this invalidates the list, and saves the offsets
+		n.invalidateQueueList()
 		n.disk = n.disk.Clone()
 		n.lose("consumequeue/T")
 		n.restart()
@@ -286,11 +291,8 @@ func (n *node) crashWithEmptyFile(name string) {
 func TestAPowerLossDoesNotMakeAStartDependOnTheArchive(t *testing.T) {
 	t.Parallel()
 	for name, beforeCrash := range map[string]func(n *node){
-		"with a queue list": func(*node) {},
-		"without a queue list": func(n *node) {
-			n.send("Other", 0, "", "deleted")
-			n.must(protocol.DeleteTopicInBroker, "topic=Other", "")
-		},
+		"with a queue list":    func(*node) {},
+		"without a queue list": (*node).invalidateQueueList,
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -309,17 +311,48 @@ func TestAPowerLossDoesNotMakeAStartDependOnTheArchive(t *testing.T) {
 	}
 }
 
-func TestAPowerLossDoesNotExplainAnEmptyFileOfAListedQueue(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		n := withArchived(t)
-		n.commit(12)
-		n.restart()
-		n.crashWithEmptyFile(firstQueueFile)
-		n.lose("archive.catalog")
-		n.restart()
-		require.EqualValues(t, 12, n.committed())
-		require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
-	})
+func TestAnInvalidFileThatAPowerLossDoesNotExplainIsALostQueue(t *testing.T) {
+	t.Parallel()
+	for name, damage := range map[string]func(n *node){
+		"the queue list names it": func(n *node) {
+			n.restart()
+			n.crashWithEmptyFile(firstQueueFile)
+		},
+		"it is not empty": func(n *node) {
+			n.invalidateQueueList()
+			n.crashWithEmptyFile(firstQueueFile)
+			require.NoError(n.t, vfs.WriteFile(n.disk, firstQueueFile, []byte("short")))
+		},
+		"an fsync has failed": func(n *node) {
+			n.invalidateQueueList()
+			n.disk = n.disk.Clone()
+			n.stop()
+			n.disk.SetFault(func(op vfs.Op) error {
+				if op.Syncs() && strings.HasPrefix(op.Name, "/store/commitlog") {
+					return syscall.EIO
+				}
+				return nil
+			})
+			require.ErrorIs(n.t, n.runBriefly(), syscall.EIO)
+			n.crashWithEmptyFile(firstQueueFile)
+		},
+		"the shutdown was clean": func(n *node) {
+			n.stop()
+			require.NoError(n.t, vfs.WriteFile(n.disk, firstQueueFile, nil))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				n := withArchived(t)
+				n.commit(12)
+				damage(n)
+				n.lose("archive.catalog")
+				n.restart()
+				require.EqualValues(t, 12, n.committed())
+				require.Equal(t, n.bodies, bodiesOf(n.drain(0, "")))
+			})
+		})
+	}
 }
 
 func TestAStoreWithoutQueuesAndCatalogNeedsEachObject(t *testing.T) {
