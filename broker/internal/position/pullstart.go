@@ -22,7 +22,7 @@ func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32
 func (t *Tracker) expirePullStarts() {
 	if evicted := t.pullStarts.expire(t.deps.Clock.Now()); evicted > 0 {
 		t.deps.Log.Warn().Int("queues", evicted).Int("limit", maxPullStarts).
-			Msg("too many offset queries of groups without an offset; a new pull consumer may skip the messages that arrive while it starts")
+			Msg("too many queues wait for the first pull of a consumer without an offset; a new pull consumer may skip the messages that arrive while it starts")
 	}
 }
 

@@ -5,7 +5,7 @@
 package position
 
 import (
-	"math"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,9 +20,13 @@ const (
 	maxPullStarts = 1 << 16
 	// maxQueriedEnds is the number of ends that are kept for one connection and queue. Each of its groups may get another one.
 	maxQueriedEnds = 16
-	// hasPulled replaces a start that must not be recorded again. No pull is moved to it.
-	hasPulled = math.MaxInt64
 )
+
+// consumerQueue identifies a queue of one group's consumer.
+type consumerQueue struct {
+	peerQueue
+	group string
+}
 
 // queueStarts are the starts in one queue of the groups on one connection.
 type queueStarts struct {
@@ -36,16 +40,21 @@ type pullStarts struct {
 	mu      sync.Mutex
 	entries map[peerQueue]*queueStarts
 	evicted int // since the last call of expire
+
+	// pulled has the expiry times of the queues that must not get another start. It has its own limit of maxPullStarts, so
+	// that running consumers do not evict the starts of new ones.
+	pulled map[consumerQueue]time.Time
 }
 
-// add records a start unless the group has one. It renews hasPulled.
+// add records a start unless the group has one or is marked as having pulled. It renews that mark.
 func (s *pullStarts) add(key peerQueue, group string, offset int64, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if start, ok := s.startLocked(key, group); ok {
-		if start == hasPulled {
-			s.entries[key].groups[strings.Clone(group)] = peerOffset{hasPulled, now.Add(pullStartTTL)}
-		}
+	if _, ok := s.pulled[consumerQueue{key, group}]; ok {
+		s.markLocked(key, group, now)
+		return
+	}
+	if _, ok := s.startLocked(key, group); ok {
 		return
 	}
 	if s.size.Load() >= maxPullStarts {
@@ -119,13 +128,28 @@ func (s *pullStarts) forget(key peerQueue, group string) {
 	}
 }
 
-// markPulled replaces a group's start by hasPulled.
+// markPulled removes a group's start, and keeps add from recording another one.
 func (s *pullStarts) markPulled(key peerQueue, group string, now time.Time) {
+	if s.size.Load() == 0 {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if start, ok := s.startLocked(key, group); ok && start != hasPulled {
-		s.entries[key].groups[strings.Clone(group)] = peerOffset{hasPulled, now.Add(pullStartTTL)}
+	if _, ok := s.startLocked(key, group); !ok {
+		return
 	}
+	s.forgetLocked(key, group)
+	if len(s.pulled) < maxPullStarts {
+		s.markLocked(key, group, now)
+	}
+}
+
+func (s *pullStarts) markLocked(key peerQueue, group string, now time.Time) {
+	if s.pulled == nil {
+		s.pulled = map[consumerQueue]time.Time{}
+	}
+	key.topic = strings.Clone(key.topic) // the names may point into a request's buffer
+	s.pulled[consumerQueue{key, strings.Clone(group)}] = now.Add(pullStartTTL)
 }
 
 // forgetLocked removes a start that exists.
@@ -160,6 +184,7 @@ func (s *pullStarts) forgetTopic(topic string) {
 			s.forgetQueueLocked(key)
 		}
 	}
+	maps.DeleteFunc(s.pulled, func(queue consumerQueue, _ time.Time) bool { return queue.topic == topic })
 }
 
 // expire removes the expired starts, and returns how many others were evicted since its last call.
@@ -175,6 +200,10 @@ func (s *pullStarts) expire(now time.Time) (evicted int) {
 	}
 	if len(s.entries) == 0 {
 		s.entries = nil // free the memory, because a Go map never shrinks
+	}
+	maps.DeleteFunc(s.pulled, func(_ consumerQueue, expires time.Time) bool { return now.After(expires) })
+	if len(s.pulled) == 0 {
+		s.pulled = nil
 	}
 	evicted, s.evicted = s.evicted, 0
 	return evicted

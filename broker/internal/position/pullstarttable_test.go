@@ -3,9 +3,11 @@
 package position
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 )
 
@@ -26,4 +28,48 @@ func TestAFullTableAcceptsANewPullStart(t *testing.T) {
 	require.Equal(t, 1, starts.expire(now.Add(pullStartTTL+time.Second)), "evicted starts")
 	require.Zero(t, starts.size.Load())
 	require.Nil(t, starts.entries)
+}
+
+func TestRunningConsumersDoNotEvictPullStarts(t *testing.T) {
+	var starts pullStarts
+	now := time.Now()
+	for peerID := range uint64(maxPullStarts + 10) {
+		starts.add(peerQueue{peerID, "T", 0}, "broadcasting", 0, now)
+		starts.markPulled(peerQueue{peerID, "T", 0}, "broadcasting", now)
+	}
+	starts.add(peerQueue{0, "T", 0}, "broadcasting", 0, now)
+	require.Zero(t, starts.size.Load())
+	require.Len(t, starts.pulled, maxPullStarts)
+
+	require.Zero(t, starts.expire(now.Add(pullStartTTL+time.Second)), "evicted starts")
+	require.Nil(t, starts.pulled)
+}
+
+func TestOnlyRecentlyQueriedEndsMoveAPull(t *testing.T) {
+	var starts pullStarts
+	key, now := peerQueue{0, "T", 0}, time.Now()
+	starts.add(key, "G", 0, now)
+	for end := range int64(maxQueriedEnds + 1) {
+		starts.noteEnd(key, 1+end, now)
+	}
+	moves := func(pullOffset int64, after time.Duration) bool {
+		_, ok := starts.find(key, "G", pullOffset, now.Add(after))
+		return ok
+	}
+	require.False(t, moves(1, 0), "the oldest end is dropped")
+	require.True(t, moves(2, peerOffsetTTL))
+	require.False(t, moves(2, peerOffsetTTL+time.Second))
+}
+
+func TestEvictedPullStartsAreLoggedOnce(t *testing.T) {
+	tracker, _, _ := newTracker(t)
+	var log strings.Builder
+	tracker.deps.Log = zerolog.New(&log)
+	for peerID := range uint64(maxPullStarts + 3) {
+		tracker.NoteNoOffset(peerID, "G", "T", 0)
+	}
+	tracker.expirePullStarts()
+	tracker.expirePullStarts()
+	require.Equal(t, 1, strings.Count(log.String(), "may skip"), log.String())
+	require.Contains(t, log.String(), `"queues":3`)
 }
