@@ -40,6 +40,7 @@ type consumerReports struct {
 	concurrent  string                          // the client ID of a push consumer with a concurrent listener, or ""
 	ok, failed  float64                         // messages per second in the last minute
 	queries     int                             // how often these members have been queried
+	took        time.Duration                   // the duration of its own queries, without the waits for those of other groups
 	timedOut    bool                            // a consumer did not respond in time
 }
 
@@ -109,14 +110,13 @@ func (l *collector) queryConsumers() {
 	a.Ctx = ctx
 	ask.Each(due, func(_ int, g *Group) {
 		if n := int64(g.Consumers()); queried.Add(n)-n < maxQueriedConsumers && a.Clock.Since(began) < a.Timeout {
-			startedLate := a.Clock.Since(began) > a.Timeout/2
 			reports := l.collectReports(&a, g, clients)
 			expired := reports.differ == nil && a.Clock.Since(began) >= a.Timeout
-			if expired && startedLate { // other groups have used most of the timeout, so this one stays due and is queried before them
-				return
+			reports.at, reports.timedOut = l.At, expired && reports.took >= a.Timeout/2
+			if expired && !reports.timedOut && reports.silent != nil {
+				return // other groups have used most of the timeout, so this one is queried before them in the next snapshot
 			}
 			g.reported = reports
-			g.reported.at, g.reported.timedOut = l.At, expired
 		}
 	})
 	for _, g := range due { // includes the groups whose turn did not come
@@ -133,9 +133,14 @@ func (s *Snapshot) collectReports(a *ask.Asker, g *Group, clients map[string]*cl
 			result.inflight[mq] = q.inflight
 		}
 	}
+	query := func(id string, threads bool) *ask.RunningInfo {
+		info, took := clients[id].query(a, g, id, threads)
+		result.took += took
+		return info
+	}
 	var first subscriber
 	for _, id := range g.clientIDs() {
-		info := clients[id].query(a, g, id, false)
+		info := query(id, false)
 		lists := info != nil && len(info.MQPopTable) == 0 && (info.Pushes() || len(info.MQTable) > 0)
 		result.listsQueues, result.complete = result.listsQueues || lists, result.complete && lists
 		if info == nil {
@@ -163,7 +168,7 @@ func (s *Snapshot) collectReports(a *ask.Asker, g *Group, clients map[string]*cl
 		m := result.members[i]
 		if old := g.reported.dumped; old != nil && old.id == m.id && s.At.Sub(old.dumpedAt) < threadDumpInterval {
 			m.frame, m.busyThreads, m.dumpedAt = old.frame, old.busyThreads, old.dumpedAt
-		} else if info := clients[m.id].query(a, g, m.id, true); info != nil {
+		} else if info := query(m.id, true); info != nil {
 			m.dumpedAt = s.At
 			m.readThreads(info.Jstack, g.Name)
 		}
@@ -193,18 +198,19 @@ func (s *Snapshot) LocalFailures(g *Group) (rate float64, applies bool) {
 	return g.reported.failed, applies
 }
 
-// query returns the status of a client's consumer in a group, or nil.
-func (c *clientState) query(a *ask.Asker, g *Group, id string, threads bool) *ask.RunningInfo {
+// query returns the status of a client's consumer in a group, or nil, and how long the client has taken.
+func (c *clientState) query(a *ask.Asker, g *Group, id string, threads bool) (*ask.RunningInfo, time.Duration) {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	if c.timedOut {
-		return nil
+		return nil, 0
 	}
 	began := a.Clock.Now()
 	info, err := a.RunningAt(g.Via.Addr, g.Name, id, threads)
+	took := a.Clock.Since(began)
 	if err != nil {
-		c.timedOut = a.Clock.Since(began) >= a.Timeout/2 // all queries share one timeout
-		return nil
+		c.timedOut = took >= a.Timeout/2 // all queries share one timeout
+		return nil, took
 	}
-	return info
+	return info, took
 }

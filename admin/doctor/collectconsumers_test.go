@@ -101,3 +101,18 @@ func TestAGroupWhoseQueryStartsLateIsQueriedInTheNextSnapshot(t *testing.T) {
 		}
 	})
 }
+
+func TestGroupsThatWaitForTheirSharedClientAreQueriedInLaterSnapshots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSharedClient(110 * time.Millisecond) // nine queries fit into the timeout
+		var s *Snapshot
+		for range 3 {
+			s = c.look(t.Context(), s)
+			require.NotContains(t, unchecked(s), "did not respond")
+		}
+		require.Len(t, s.Groups, 20)
+		for _, g := range s.Groups {
+			require.Len(t, g.reported.members, 1, g.Name)
+		}
+	})
+}
