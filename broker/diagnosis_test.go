@@ -5,6 +5,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -91,8 +92,10 @@ func TestTheFirstCommitReplacesTheEstimatedStartOfAGroup(t *testing.T) {
 			hideStart(f)
 			require.EqualValues(t, -1, progress().Next, "the estimated start is the end of the queue")
 
+			f.clock.Advance(time.Minute)
 			f.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=0", "")
 			q := progress()
+			require.Zero(t, q.StillMs, "the commit may be a rewind, so the time before it is not a stall")
 			require.Zero(t, q.Next, "the first message is not consumed")
 			require.EqualValues(t, 4, q.Inflight)
 			require.False(t, q.Moved)

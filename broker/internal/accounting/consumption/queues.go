@@ -44,11 +44,9 @@ func (o *Observer) sample(readings []reading) {
 			}
 			p := o.positions[q]
 			if p != nil && p.offset < 0 && offset <= p.next {
-				// The first commit is no progress: clients also commit their start offset. It replaces the estimate of startOf,
-				// which may be beyond an unconsumed message.
-				p.offset = offset
-				if offset >= 0 {
-					p.next = offset
+				p.offset = offset // the first commit does not count as progress, because clients also commit their start offset
+				if offset >= 0 && offset < p.next {
+					p.next, p.sinceMs = offset, nowMs // startOf has estimated too late a start, or the group was rewound
 				}
 			}
 			if p == nil || p.offset != offset || p.expression != r.expression() || p.next > end {
