@@ -61,7 +61,8 @@ func (r *recovery) areUnfinished(invalid invalidFiles) bool {
 	if r.list != nil {
 		return !r.fullScan() && !slices.ContainsFunc(r.list.queues, r.s.queues.lacksEntriesOf)
 	}
-	return !r.oldMarker.crashed // a nearly full disk deletes records even if the fsync of their entries has failed
+	// A failed fsync sets crashed. A nearly full disk deletes records even if their entries are not flushed for that reason.
+	return !r.oldMarker.crashed
 }
 
 // assessQueues decides whether queues may be missing. It must precede openIndex, which can also require a full scan.

@@ -25,7 +25,10 @@ import (
 	"rocketd/vfs"
 )
 
-const firstQueueFile = "/store/consumequeue/T/0/00000000000000000000"
+const (
+	firstQueueFile  = "/store/consumequeue/T/0/00000000000000000000"
+	unusedQueueFile = "/store/consumequeue/T/1/00000000000000000000"
+)
 
 // lose stops the Broker, and removes files of its store. It damages those whose name begins with "~".
 func (n *node) lose(files string) {
@@ -73,6 +76,16 @@ func (n *node) runJava() {
 func (n *node) invalidateQueueList() {
 	n.send("Other", 0, "", "deleted")
 	n.must(protocol.DeleteTopicInBroker, "topic=Other", "")
+}
+
+func (n *node) failFsyncOfStart() {
+	n.disk.SetFault(func(op vfs.Op) error {
+		if op.Syncs() && strings.HasPrefix(op.Name, "/store/commitlog") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	require.ErrorIs(n.t, n.runBriefly(), syscall.EIO)
 }
 
 func (n *node) failWrites(prefix string) {
@@ -298,7 +311,7 @@ func TestAPowerLossDoesNotMakeAStartDependOnTheArchive(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				n := withArchived(t)
 				beforeCrash(n)
-				n.crashWithEmptyFile("/store/consumequeue/T/1/00000000000000000000")
+				n.crashWithEmptyFile(unusedQueueFile)
 				n.bucket.state.Store(down)
 				began := time.Now()
 				time.AfterFunc(20*time.Second, func() { n.bucket.state.Store(0) })
@@ -323,17 +336,10 @@ func TestAnInvalidFileThatAPowerLossDoesNotExplainIsALostQueue(t *testing.T) {
 			n.crashWithEmptyFile(firstQueueFile)
 			require.NoError(n.t, vfs.WriteFile(n.disk, firstQueueFile, []byte("short")))
 		},
-		"an fsync has failed": func(n *node) {
+		"an fsync has failed during a rebuild": func(n *node) {
 			n.invalidateQueueList()
-			n.disk = n.disk.Clone()
-			n.stop()
-			n.disk.SetFault(func(op vfs.Op) error {
-				if op.Syncs() && strings.HasPrefix(op.Name, "/store/commitlog") {
-					return syscall.EIO
-				}
-				return nil
-			})
-			require.ErrorIs(n.t, n.runBriefly(), syscall.EIO)
+			n.crashWithEmptyFile(unusedQueueFile)
+			n.failFsyncOfStart()
 			n.crashWithEmptyFile(firstQueueFile)
 		},
 		"the shutdown was clean": func(n *node) {
