@@ -53,7 +53,8 @@ var clientLedger = []Entry{
 			"of queues added later. So does a broadcasting client's first GET_MAX_OFFSET within 90 s of that heartbeat. A lite pull " +
 			"(4.6.1 or later) or Go pull consumer without an offset is served from where the queue ended at its first offset query, or its " +
 			"heartbeat if broadcasting. That needs a first pull within 20 minutes on the same connection, and no seek. The Broker keeps " +
-			"65,536 such starts. The Go client logs the harmless warning `[BUG] pull message result maybe data wrong` for that pull. " +
+			"65,536 such starts and as many queues of running broadcasting consumers, and warns beyond that. " +
+			"The Go client logs the harmless warning `[BUG] pull message result maybe data wrong` for that pull. " +
 			"Apache RocketMQ uses the end at the time of the query (docs/reference/migration.md#where-consumers-start).",
 		"Messages sent between a group's subscription and its first offset query would be lost.", nil},
 	{"offset-in-memory", "offsets", Deliberate,

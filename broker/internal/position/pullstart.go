@@ -18,11 +18,16 @@ func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32
 	}
 }
 
-// expirePullStarts also reports the starts that the full table has dropped since the last call.
+// expirePullStarts also reports what the full table has dropped since the last call.
 func (t *Tracker) expirePullStarts() {
-	if evicted := t.pullStarts.expire(t.deps.Clock.Now()); evicted > 0 {
-		t.deps.Log.Warn().Int("queues", evicted).Int("limit", maxPullStarts).
-			Msg("too many queues wait for the first pull of a consumer without an offset; a new pull consumer may skip the messages that arrive while it starts")
+	dropped := t.pullStarts.expire(t.deps.Clock.Now())
+	if dropped.starts > 0 {
+		t.deps.Log.Warn().Int("queues", dropped.starts).Int("limit", maxPullStarts).
+			Msg("too many consumers without an offset have not pulled yet; a new pull consumer may skip the messages that arrive while it starts")
+	}
+	if dropped.marks > 0 {
+		t.deps.Log.Warn().Int("queues", dropped.marks).Int("limit", maxPullStarts).
+			Msg("too many queues are read by broadcasting pull consumers; one that returns from a slave may receive messages again")
 	}
 }
 

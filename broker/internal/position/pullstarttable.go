@@ -34,15 +34,18 @@ type queueStarts struct {
 	ends   []peerOffset          // the responses to GET_MAX_OFFSET, which names no group; oldest first
 }
 
+// droppedEntries counts what did not fit into the table.
+type droppedEntries struct{ starts, marks int }
+
 // pullStarts is safe for concurrent use.
 type pullStarts struct {
 	size    atomic.Int64 // the number of starts, so that pulls do not lock an empty table
 	mu      sync.Mutex
 	entries map[peerQueue]*queueStarts
-	evicted int // since the last call of expire
+	dropped droppedEntries // since the last call of expire
 
-	// pulled has the expiry times of the queues that must not get another start. It has its own limit of maxPullStarts, so
-	// that running consumers do not evict the starts of new ones.
+	// pulled marks the queues that a broadcasting consumer has pulled, until the given time; add records no start for them.
+	// It has its own limit of maxPullStarts, so that running consumers do not evict the starts of new ones.
 	pulled map[consumerQueue]time.Time
 }
 
@@ -75,7 +78,7 @@ func (s *pullStarts) evictLocked() {
 	for key, queue := range s.entries {
 		for group := range queue.groups {
 			s.forgetLocked(key, group)
-			s.evicted++
+			s.dropped.starts++
 			return
 		}
 	}
@@ -139,9 +142,11 @@ func (s *pullStarts) markPulled(key peerQueue, group string, now time.Time) {
 		return
 	}
 	s.forgetLocked(key, group)
-	if len(s.pulled) < maxPullStarts {
-		s.markLocked(key, group, now)
+	if len(s.pulled) >= maxPullStarts {
+		s.dropped.marks++
+		return
 	}
+	s.markLocked(key, group, now)
 }
 
 func (s *pullStarts) markLocked(key peerQueue, group string, now time.Time) {
@@ -187,8 +192,8 @@ func (s *pullStarts) forgetTopic(topic string) {
 	maps.DeleteFunc(s.pulled, func(queue consumerQueue, _ time.Time) bool { return queue.topic == topic })
 }
 
-// expire removes the expired starts, and returns how many others were evicted since its last call.
-func (s *pullStarts) expire(now time.Time) (evicted int) {
+// expire removes the expired starts and marks, and returns how many others were dropped since its last call.
+func (s *pullStarts) expire(now time.Time) (dropped droppedEntries) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, queue := range s.entries {
@@ -205,6 +210,6 @@ func (s *pullStarts) expire(now time.Time) (evicted int) {
 	if len(s.pulled) == 0 {
 		s.pulled = nil
 	}
-	evicted, s.evicted = s.evicted, 0
-	return evicted
+	dropped, s.dropped = s.dropped, droppedEntries{}
+	return dropped
 }

@@ -3,6 +3,7 @@
 package position
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func TestAFullTableAcceptsANewPullStart(t *testing.T) {
 	require.EqualValues(t, 7, start)
 	require.EqualValues(t, maxPullStarts, starts.size.Load())
 
-	require.Equal(t, 1, starts.expire(now.Add(pullStartTTL+time.Second)), "evicted starts")
+	require.Equal(t, droppedEntries{starts: 1}, starts.expire(now.Add(pullStartTTL+time.Second)))
 	require.Zero(t, starts.size.Load())
 	require.Nil(t, starts.entries)
 }
@@ -41,7 +42,7 @@ func TestRunningConsumersDoNotEvictPullStarts(t *testing.T) {
 	require.Zero(t, starts.size.Load())
 	require.Len(t, starts.pulled, maxPullStarts)
 
-	require.Zero(t, starts.expire(now.Add(pullStartTTL+time.Second)), "evicted starts")
+	require.Equal(t, droppedEntries{marks: 10}, starts.expire(now.Add(pullStartTTL+time.Second)))
 	require.Nil(t, starts.pulled)
 }
 
@@ -61,15 +62,21 @@ func TestOnlyRecentlyQueriedEndsMoveAPull(t *testing.T) {
 	require.False(t, moves(2, peerOffsetTTL+time.Second))
 }
 
-func TestEvictedPullStartsAreLoggedOnce(t *testing.T) {
-	tracker, _, _ := newTracker(t)
+func TestAFullTableOfPullStartsIsLoggedOnce(t *testing.T) {
+	tracker, _, clock := newTracker(t)
 	var log strings.Builder
 	tracker.deps.Log = zerolog.New(&log)
+	for peerID := range uint64(maxPullStarts + 2) {
+		tracker.NoteNoOffset(peerID, "broadcasting", "T", 0)
+		tracker.pullStarts.markPulled(peerQueue{peerID, "T", 0}, "broadcasting", clock.Now())
+	}
 	for peerID := range uint64(maxPullStarts + 3) {
 		tracker.NoteNoOffset(peerID, "G", "T", 0)
 	}
 	tracker.expirePullStarts()
 	tracker.expirePullStarts()
-	require.Equal(t, 1, strings.Count(log.String(), "may skip"), log.String())
-	require.Contains(t, log.String(), `"queues":3`)
+	lines := slices.Collect(strings.Lines(log.String()))
+	require.Len(t, lines, 2)
+	require.Regexp(t, `"queues":3,.*may skip`, lines[0])
+	require.Regexp(t, `"queues":2,.*may receive messages again`, lines[1])
 }
