@@ -77,16 +77,23 @@ func TestReplicationMetricsAndLogs(t *testing.T) {
 
 	require.NoError(t, p.slave.Kill())
 	awaitMetric(p.Broker, "rocketd_slaves", "0")
+	const copies, gone = "a slave connected", "a slave disconnected"
+	const copying, away = "this slave connected to the master", "failed to replicate the commit log"
+	awaitConnection := func(n int) { // the metric changes before the lines are written
+		t.Helper()
+		awaitMetric(p.slave, "rocketd_master_copied", "1")
+		for home, line := range map[string]string{p.Home: copies, filepath.Join(p.Home, "slave"): copying} {
+			testkit.Eventually(t, func() bool { return strings.Count(fmt.Sprint(pairLines(t, home)), line) >= n }, line)
+		}
+	}
 	require.NoError(t, p.slave.Start())
-	awaitMetric(p.slave, "rocketd_master_copied", "1")
-	for range 2 {
+	awaitConnection(2)
+	for i := range 2 {
 		require.NoError(t, p.Broker.Kill())
 		awaitMetric(p.slave, "rocketd_master_copied", "0")
 		require.NoError(t, p.Broker.Start())
-		awaitMetric(p.slave, "rocketd_master_copied", "1")
+		awaitConnection(3 + i)
 	}
-	const copies, gone = "a slave connected", "a slave disconnected"
-	const copying, away = "this slave connected to the master", "failed to replicate the commit log"
 	require.Equal(t, fmt.Sprint([]string{copies, gone, copies, copies, copies}), fmt.Sprint(pairLines(t, p.Home)))
 	require.Equal(t, fmt.Sprint([]string{copying, copying, away, copying, away, copying}), fmt.Sprint(pairLines(t, filepath.Join(p.Home, "slave"))))
 }

@@ -127,6 +127,7 @@ func TestABrokerRegistersAgainWithinASecondOfItsNameServersReturn(t *testing.T) 
 		f.change([]string{"created-meanwhile"})
 		conn.Store(new(make(chan struct{})))
 		time.Sleep(maxReconnectBackoff)
+		synctest.Wait() // the retry can be due at this very instant
 		require.Len(t, f.Healthy(), 1)
 		f.awaitFull(2)
 		require.Empty(t, f.partial)
