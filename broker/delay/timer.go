@@ -98,7 +98,7 @@ type Timer struct {
 	next           int64              // timer queue offset of the next message to enqueue
 	enqueuedPhy    int64              // no message before next is above this commit log offset; 0 if unknown
 	enqueued       map[int64]struct{} // commit log offsets of messages from next on that are already in the timer log
-	covered        Delivered          // what this or another replica has delivered; applies to the messages that are not in the wheel
+	covered        Delivered          // what this or another replica has delivered; applies to the messages that are not enqueued yet
 	deliveredMs    int64
 	unsavedPos     int64 // timer log entries from this position on are newer than the checkpoint that Open read
 	slaveDelivered Delivered

@@ -81,7 +81,7 @@ func rollKey(m *message.Message, rolls int) string {
 // take reports whether the scheduled message m already has a copy in its real queue. Each copy counts for one message
 // only, because a producer may have sent m twice. In any doubt it returns false: a duplicate is better than a loss.
 func (c *copySearch) take(m *message.Message) bool {
-	if m.PhyOffset >= c.logEnd || isPopRecord(m) { // POP handles its own duplicates
+	if m.PhyOffset >= c.logEnd || isPopAck(m) { // a second ack is harmless, unlike a second POP checkpoint without its acks
 		return false
 	}
 	key, ok := copyKeyOf(m)

@@ -22,6 +22,18 @@ type flushedStore struct{ *store.Store }
 
 func (flushedStore) AwaitFlush(context.Context, int64) error { return nil }
 
+// bodiesIn returns the bodies in a topic's first queue.
+func bodiesIn(t *testing.T, log *store.Store, topic string) (all []string) {
+	_, end, _ := log.QueueRange(topic, 0)
+	for offset := range end {
+		phyOffset, _, _, _ := log.TagsCodeAt(topic, 0, offset)
+		m, err := log.Message(phyOffset)
+		require.NoError(t, err)
+		all = append(all, string(m.Body))
+	}
+	return all
+}
+
 // The timer is killed in the middle of a slot, with or without a checkpoint that covers the slot's messages.
 func TestKillDuplicatesNoMessageThatIsInItsQueue(t *testing.T) {
 	const startMs = 1_700_000_000_000
@@ -58,16 +70,6 @@ func TestKillDuplicatesNoMessageThatIsInItsQueue(t *testing.T) {
 					require.NoError(t, err)
 				}
 			}
-			bodies := func() (all []string) {
-				_, end, _ := log.QueueRange("T", 0)
-				for offset := range end {
-					phyOffset, _, _, _ := log.TagsCodeAt("T", 0, offset)
-					m, err := log.Message(phyOffset)
-					require.NoError(t, err)
-					all = append(all, string(m.Body))
-				}
-				return all
-			}
 
 			timer, empty := open(), disk.Clone()
 			schedule("A", "a", 1100)
@@ -78,7 +80,7 @@ func TestKillDuplicatesNoMessageThatIsInItsQueue(t *testing.T) {
 			work(timer, 0)
 			work(timer, 1300*time.Millisecond)
 			put(&message.Message{Topic: "T", Body: []byte("plain")})
-			require.Equal(t, []string{"a", "sent twice", "plain"}, bodies())
+			require.Equal(t, []string{"a", "sent twice", "plain"}, bodiesIn(t, log, "T"))
 
 			if disk = disk.Clone(); !saved {
 				disk = empty
@@ -90,7 +92,7 @@ func TestKillDuplicatesNoMessageThatIsInItsQueue(t *testing.T) {
 			put(&message.Message{Topic: "T", Body: []byte("new")})
 			work(timer, 0)
 			work(timer, 2*time.Second)
-			require.Equal(t, []string{"a", "sent twice", "plain", "new", "same key", "sent twice", "a"}, bodies(), "saved %t, down %v", saved, down)
+			require.Equal(t, []string{"a", "sent twice", "plain", "new", "same key", "sent twice", "a"}, bodiesIn(t, log, "T"), "saved %t, down %v", saved, down)
 			require.Zero(t, timer.State().Waiting)
 			require.NoError(t, log.Close())
 		}
@@ -125,6 +127,43 @@ func TestMastersWithDifferentClocksDeliverAMessageOnce(t *testing.T) {
 		}
 		_, end, _ := log.QueueRange("T", 0)
 		require.EqualValues(t, i+1, end, "%v behind", behind)
+		require.NoError(t, log.Close())
+	}
+}
+
+// A master whose clock is behind can have a delivered checkpoint in its wheel or list, while the acks count as delivered.
+func TestAPopCheckpointIsNotDeliveredAgainButItsAckIs(t *testing.T) {
+	const reviveTopic = message.ReviveTopicPrefix + "cluster"
+	due, disk := time.UnixMilli(1_700_000_000_000), vfs.NewMem()
+	cfg := store.DefaultConfig()
+	cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MessageIndexEnable = "/log", 1<<20, 2000, false
+	for i, want := range [][]string{{"ck", "ack"}, {"ck", "ack", "ack"}} {
+		clock, timerDisk := clockwork.NewFakeClockAt(due.Add(-time.Minute)), vfs.NewMem()
+		log, err := store.Open(cfg, store.Deps{FS: disk, Clock: clock, Log: zerolog.Nop(), Host: store.Host{PID: 7, BootID: "test"}})
+		require.NoError(t, err)
+		require.NoError(t, timerDisk.MkdirAll("/store"))
+		timer := newTestTimer(timerDisk, nil, clock)
+		timer.log = flushedStore{log}
+		require.NoError(t, timer.Open())
+		if i == 0 {
+			for _, tag := range want {
+				m := &message.Message{Topic: reviveTopic, Body: []byte(tag)}
+				m.SetProperty(message.PropTags, tag)
+				m.SetProperty(message.PropUniqKey, tag)
+				m.SetProperty(message.PropTimerOutMs, strconv.FormatInt(due.UnixMilli(), 10))
+				m.Redirect(message.TimerTopic, 0)
+				_, err = log.Put(m)
+				require.NoError(t, err)
+			}
+		} else {
+			require.NoError(t, timer.unrolled.add([]unrolledMessage{{phyOffset: 0, dueMs: due.UnixMilli()}}))
+		}
+		for range 4 {
+			_, err = timer.work(t.Context())
+			require.NoError(t, err)
+			clock.Advance(time.Minute)
+		}
+		require.Equal(t, want, bodiesIn(t, log, reviveTopic))
 		require.NoError(t, log.Close())
 	}
 }

@@ -206,10 +206,7 @@ func (t *Timer) rollUnrolled() error {
 		if t.acting && overdueMs <= 0 || overdueMs < 0 && t.clock.Now().Before(l.retryAt) {
 			break
 		}
-		m, dueMs, err := t.awaitsRoll(l.pending[0].phyOffset, 0, math.MaxInt64)
-		if m != nil && t.covered.covers(m.QueueOffset, dueMs) {
-			continue // load has kept it because this Broker's clock is behind that of the master that delivered it
-		}
+		m, _, err := t.awaitsRoll(l.pending[0].phyOffset, 0, math.MaxInt64)
 		if m != nil && !t.isObsolete(m, true) && !t.hasUnindexedCopy(m) && (!t.acting || !t.isCancelled(m)) {
 			err = t.roll(m, t.floor(m.StoreTimestampMs))
 		}

@@ -154,20 +154,6 @@ func TestAListedMessageThatTheMasterHasDeliveredIsNotRolled(t *testing.T) {
 	f.requireDelivered(map[string]int{"first": 1, "second": 1})
 }
 
-// The search for delivered copies skips POP checkpoints, and is bounded for other messages.
-func TestAListedMessageIsNotRolledAfterItsDeliveryIfTheClockIsBehind(t *testing.T) {
-	f := newFailback(t)
-	f.send("first", 48)
-	f.send("second", 50)
-	f.failOver(49)
-	require.NoError(t, f.a.Close())
-	f.clock = clockwork.NewFakeClockAt(f.start.Add(47 * time.Hour))
-	f.log.clock = f.clock
-	f.a = f.open(f.diskA)
-	f.run(52, f.a, TimerLimits{}, nil)
-	f.requireDelivered(map[string]int{"first": 1, "second": 1})
-}
-
 // failUntil advances the clock to the given hour, at which A's timer must report an error.
 func (f *failback) failUntil(hours time.Duration, limits TimerLimits) {
 	f.clock.Advance(hours*time.Hour - f.clock.Since(f.start))
