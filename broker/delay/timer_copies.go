@@ -26,6 +26,8 @@ const (
 	tailSearchBytes = 32 << 20
 )
 
+var popCheckpointTagsCode = message.TagsCode("ck")
+
 // copySearch finds the copies of scheduled messages that were delivered before the timer started.
 type copySearch struct {
 	log       Log
@@ -34,6 +36,8 @@ type copySearch struct {
 	byRocksDB bool // Java's RocksDB timer may have stored the copies, without TIMER_DEQUEUE_MS
 	queues    map[realQueue]*queueCopies
 	lastDueMs int64 // the latest due time of the copies in queues; 0 if there are none
+
+	popReadBytes int64 // readBytes for POP checkpoints, which must not use up the limit of other messages
 }
 
 type realQueue struct {
@@ -135,16 +139,23 @@ func (c *copySearch) read(q realQueue, after, sinceMs int64) *queueCopies {
 		copies = &queueCopies{from: low + int64(older), fromMs: math.MaxInt64, found: map[copyKey][]int64{}, taken: map[int64]struct{}{}}
 		c.queues[q] = copies
 	}
+	readBytes, isReviveQueue := &c.readBytes, strings.HasPrefix(q.topic, message.ReviveTopicPrefix)
+	if isReviveQueue {
+		readBytes = &c.popReadBytes
+	}
 	for ; copies.from > low; copies.from-- {
-		phyOffset, size, _, ok := c.log.TagsCodeAt(q.topic, q.id, copies.from-1)
+		phyOffset, size, tagsCode, ok := c.log.TagsCodeAt(q.topic, q.id, copies.from-1)
 		if ok && phyOffset >= 0 && phyOffset < after {
 			break
 		}
+		if ok && isReviveQueue && tagsCode != popCheckpointTagsCode {
+			continue
+		}
 		if !ok || phyOffset < max(c.logEnd-tailSearchBytes, 0) {
-			if copies.fromMs < sinceMs || c.readBytes >= maxSearchBytes {
+			if copies.fromMs < sinceMs || *readBytes >= maxSearchBytes {
 				break
 			}
-			c.readBytes += max(int64(size), minSearchBytes)
+			*readBytes += max(int64(size), minSearchBytes)
 		}
 		if !ok || phyOffset >= c.logEnd {
 			continue

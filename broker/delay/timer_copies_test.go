@@ -167,3 +167,23 @@ func TestAPopCheckpointIsNotDeliveredAgainButItsAckIs(t *testing.T) {
 		require.NoError(t, log.Close())
 	}
 }
+
+func TestTheSearchForAPopCheckpointKeepsNoAcks(t *testing.T) {
+	const reviveTopic = message.ReviveTopicPrefix + "cluster"
+	cfg := store.DefaultConfig()
+	cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MessageIndexEnable = "/log", 1<<20, 2000, false
+	log, err := store.Open(cfg, store.Deps{FS: vfs.NewMem(), Clock: clockwork.NewFakeClock(), Log: zerolog.Nop(), Host: store.Host{PID: 7, BootID: "test"}})
+	require.NoError(t, err)
+	for _, tag := range []string{"ck", "ack", "bAck"} {
+		m := &message.Message{Topic: reviveTopic, Body: []byte(tag)}
+		m.SetProperty(message.PropTags, tag)
+		m.SetProperty(message.PropUniqKey, tag)
+		m.SetProperty(message.PropTimerOutMs, "1000")
+		m.SetProperty(message.PropTimerDequeueMs, "2000")
+		_, err = log.Put(m)
+		require.NoError(t, err)
+	}
+	search := copySearch{log: flushedStore{log}, logEnd: log.Marks().Appended, queues: map[realQueue]*queueCopies{}}
+	require.Len(t, search.read(realQueue{topic: reviveTopic}, 0, 0).found, 1)
+	require.NoError(t, log.Close())
+}
