@@ -194,6 +194,33 @@ func TestAPromotedSlaveDoesNotReviveOldPops(t *testing.T) {
 	})
 }
 
+// The first start must save where the revive queue begins, because the second one would take its checkpoint for an old one.
+func TestASecondCrashDoesNotSkipTheFirstPopCheckpoint(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		reviveInterval := time.Hour
+		p := newPair(t, func(c *Config) { c.ReviveInterval = reviveInterval.Milliseconds() })
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "unacknowledged")
+		require.Equal(t, []string{"unacknowledged"}, p.popped(p.master))
+		p.stop(p.slave)
+		p.until("the checkpoint is in a revive queue", func() bool { return len(p.master.store.Queues(p.master.pops.ReviveTopic)) > 0 })
+		crash := func() {
+			disk := p.masterDisk.Clone()
+			p.stop(p.master)
+			p.masterDisk = disk
+			p.startMaster(disk)
+		}
+		crash()
+		saved, err := vfs.ReadFile(p.masterDisk, "/store/config/consumerOffset.json")
+		require.NoError(t, err)
+		require.Contains(t, string(saved), message.ReviveGroup, "saved before the first request")
+		p.clock.Advance(popservice.MaxReviveLag + time.Minute)
+		p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
+		reviveInterval = time.Second
+		crash()
+		p.until("the message is redelivered", func() bool { return len(p.master.records(message.PopRetryTopic("T", "G"))) == 1 })
+	})
+}
+
 // The slave replays the checkpoints that are newer than its offsets only if it knows that the group has pops.
 func TestAFailoverDoesNotRepeatTheFirstPop(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {

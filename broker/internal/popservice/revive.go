@@ -153,7 +153,7 @@ const MaxReviveLag = 10 * time.Minute
 // but not yet the offsets. Records stored more than MaxReviveLag before the end of the commit log are assumed to have
 // been processed by the master. It must be called before anything is appended.
 func (s *Service) initReviveOffsets() {
-	topic, log := s.ReviveTopic, unconfirmedStore{s.store}
+	topic, log, changed := s.ReviveTopic, unconfirmedStore{s.store}, false
 	for id := range s.ReviveQueues {
 		_, known := s.Offsets.Query(message.ReviveGroup, topic, id)
 		if first, end, _ := log.QueueRange(topic, id); known || first == end {
@@ -166,9 +166,13 @@ func (s *Service) initReviveOffsets() {
 		}
 		if err != nil {
 			s.Log.Error().Err(err).Int32("queue", id).Msg("failed to find the start offset of a revive queue; old unacknowledged messages may be redelivered again")
-		} else if next > 0 {
-			s.Offsets.Commit(message.ReviveGroup, topic, id, next-1)
+			continue
 		}
+		s.Offsets.Commit(message.ReviveGroup, topic, id, next-1) // even -1, because a later start would skip more records
+		changed = true
+	}
+	if changed {
+		_ = s.Offsets.Save() // the periodic save retries, and logs the error
 	}
 }
 
