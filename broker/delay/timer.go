@@ -102,7 +102,7 @@ type Timer struct {
 	deliveredMs    int64
 	unsavedPos     int64 // timer log entries from this position on are newer than the checkpoint that Open read
 	slaveDelivered Delivered
-	copies         copySearch
+	copies         timerCopies
 	barrier        barrier
 	pace           pacer
 	unrolled       unrolledList
@@ -250,7 +250,7 @@ func (t *Timer) work(ctx context.Context) (wait time.Duration, err error) {
 	}
 	switch {
 	case limits.Follows:
-		t.copies = copySearch{} // an acting master cannot know that the master still has the copies
+		t.copies = timerCopies{} // an acting master cannot know that the master still has the copies
 		t.readMs, t.inheritedEnd = t.deliveredBeforeMs(), t.log.Marks().Appended
 		t.unrolled.loaded, t.unrolled.pending = false, nil
 		err = t.dropDelivered(limits.Master)

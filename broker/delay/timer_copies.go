@@ -37,7 +37,31 @@ type copySearch struct {
 	queues    map[realQueue]*queueCopies
 	lastDueMs int64 // the latest due time of the copies in queues; 0 if there are none
 
-	popReadBytes int64 // readBytes for POP checkpoints, which must not use up the limit of other messages
+	onlyCheckpoints bool // the queues are revive queues, whose acks are not read
+}
+
+// timerCopies is the search of a running timer. POP checkpoints have their own, so that they do not use up the limit of
+// other messages.
+type timerCopies struct{ messages, checkpoints copySearch }
+
+func newTimerCopies(log Log, logEnd int64) timerCopies {
+	return timerCopies{
+		messages:    copySearch{log: log, logEnd: logEnd, queues: map[realQueue]*queueCopies{}},
+		checkpoints: copySearch{log: log, logEnd: logEnd, queues: map[realQueue]*queueCopies{}, onlyCheckpoints: true},
+	}
+}
+
+// take is copySearch.take in the search that m belongs to.
+func (c *timerCopies) take(m *message.Message) bool {
+	if isPopRecord(m) {
+		return !isPopAck(m) && c.checkpoints.take(m) // a second ack is harmless, unlike a second checkpoint without its acks
+	}
+	return c.messages.take(m)
+}
+
+func (c *timerCopies) release(deliveredMs int64) {
+	c.messages.release(deliveredMs)
+	c.checkpoints.release(deliveredMs)
 }
 
 type realQueue struct {
@@ -85,7 +109,7 @@ func rollKey(m *message.Message, rolls int) string {
 // take reports whether the scheduled message m already has a copy in its real queue. Each copy counts for one message
 // only, because a producer may have sent m twice. In any doubt it returns false: a duplicate is better than a loss.
 func (c *copySearch) take(m *message.Message) bool {
-	if m.PhyOffset >= c.logEnd || isPopAck(m) { // a second ack is harmless, unlike a second POP checkpoint without its acks
+	if m.PhyOffset >= c.logEnd {
 		return false
 	}
 	key, ok := copyKeyOf(m)
@@ -139,23 +163,20 @@ func (c *copySearch) read(q realQueue, after, sinceMs int64) *queueCopies {
 		copies = &queueCopies{from: low + int64(older), fromMs: math.MaxInt64, found: map[copyKey][]int64{}, taken: map[int64]struct{}{}}
 		c.queues[q] = copies
 	}
-	readBytes, isReviveQueue := &c.readBytes, strings.HasPrefix(q.topic, message.ReviveTopicPrefix)
-	if isReviveQueue {
-		readBytes = &c.popReadBytes
-	}
 	for ; copies.from > low; copies.from-- {
 		phyOffset, size, tagsCode, ok := c.log.TagsCodeAt(q.topic, q.id, copies.from-1)
 		if ok && phyOffset >= 0 && phyOffset < after {
 			break
 		}
-		if ok && isReviveQueue && tagsCode != popCheckpointTagsCode {
+		limited := !ok || phyOffset < max(c.logEnd-tailSearchBytes, 0)
+		if limited && (copies.fromMs < sinceMs || c.readBytes >= maxSearchBytes) {
+			break
+		}
+		if ok && c.onlyCheckpoints && tagsCode != popCheckpointTagsCode {
 			continue
 		}
-		if !ok || phyOffset < max(c.logEnd-tailSearchBytes, 0) {
-			if copies.fromMs < sinceMs || *readBytes >= maxSearchBytes {
-				break
-			}
-			*readBytes += max(int64(size), minSearchBytes)
+		if limited {
+			c.readBytes += max(int64(size), minSearchBytes)
 		}
 		if !ok || phyOffset >= c.logEnd {
 			continue

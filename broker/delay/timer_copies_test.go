@@ -183,7 +183,36 @@ func TestTheSearchForAPopCheckpointKeepsNoAcks(t *testing.T) {
 		_, err = log.Put(m)
 		require.NoError(t, err)
 	}
-	search := copySearch{log: flushedStore{log}, logEnd: log.Marks().Appended, queues: map[realQueue]*queueCopies{}}
+	search := newTimerCopies(flushedStore{log}, log.Marks().Appended).checkpoints
 	require.Len(t, search.read(realQueue{topic: reviveTopic}, 0, 0).found, 1)
+	require.NoError(t, log.Close())
+}
+
+func TestPopCheckpointsDoNotUseUpTheSearchForOtherMessages(t *testing.T) {
+	cfg := store.DefaultConfig()
+	cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MessageIndexEnable = "/log", 1<<20, 2000, false
+	log, err := store.Open(cfg, store.Deps{FS: vfs.NewMem(), Clock: clockwork.NewFakeClock(), Log: zerolog.Nop(), Host: store.Host{PID: 7, BootID: "test"}})
+	require.NoError(t, err)
+	var scheduled []*message.Message
+	for _, topic := range []string{message.ReviveTopicPrefix + "cluster", "T"} {
+		for _, delivered := range []bool{false, true} {
+			m := &message.Message{Topic: topic, Body: []byte("b")}
+			m.SetProperty(message.PropTags, "ck")
+			m.SetProperty(message.PropUniqKey, topic)
+			m.SetProperty(message.PropTimerOutMs, "1000")
+			if delivered {
+				m.SetProperty(message.PropTimerDequeueMs, "2000")
+			} else {
+				m.Redirect(message.TimerTopic, 0)
+				scheduled = append(scheduled, m)
+			}
+			_, err = log.Put(m)
+			require.NoError(t, err)
+		}
+	}
+	large := largeLog{flushedStore{log}, maxSearchBytes}
+	copies := newTimerCopies(large, large.Marks().Appended)
+	require.True(t, copies.take(scheduled[0]), "the checkpoint")
+	require.True(t, copies.take(scheduled[1]), "the other message")
 	require.NoError(t, log.Close())
 }

@@ -73,7 +73,7 @@ func (t *Timer) Open() error {
 	t.setStartupBarrier()
 	t.inheritedEnd = t.log.Marks().Appended
 	t.openedEnd.Store(t.inheritedEnd)
-	t.copies = copySearch{log: t.log, logEnd: t.inheritedEnd, queues: map[realQueue]*queueCopies{}}
+	t.copies = newTimerCopies(t.log, t.inheritedEnd)
 	return nil
 }
 

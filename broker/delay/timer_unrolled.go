@@ -226,7 +226,7 @@ func (t *Timer) rollUnrolled() error {
 
 // hasUnindexedCopy searches the timer queue for a rolled copy of m, if the key index cannot tell.
 func (t *Timer) hasUnindexedCopy(m *message.Message) bool {
-	return !t.isIndexed(m) && t.copies.takeRolled(m, 0)
+	return !t.isIndexed(m) && t.copies.messages.takeRolled(m, 0)
 }
 
 // deliveredBeforeMs returns the time before which all messages are delivered, including the listed ones.
