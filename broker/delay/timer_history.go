@@ -94,7 +94,7 @@ func (t *Timer) isObsolete(m *message.Message, mayBeRolled bool) bool {
 		return false
 	}
 	h, _ := t.history(m)
-	return h.recalled || inherited && (h.rolled || !h.indexed && t.copies.messages.takeRolled(m, math.MaxInt64))
+	return h.recalled || (inherited && (h.rolled || (!h.indexed && t.copies.messages.takeRolled(m, math.MaxInt64))))
 }
 
 // mayHaveSkippedRecall reports whether a recall of m's tick may not have been enqueued, because another replica had passed
