@@ -3,6 +3,11 @@
 package broker
 
 import (
+	"bytes"
+	"errors"
+	"net"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,6 +98,33 @@ func TestAFailedDialbackStopsOnlyUserChanges(t *testing.T) {
 		p.serveNames("names:9876")
 		testkit.Eventually(t, func() bool { _, known := p.slave.auth.Accounts.User("alice"); return known }, "the slave retries")
 		require.Equal(t, protocol.Success, p.createUser("bob").Code)
+	})
+}
+
+// staleConn is reset by its next dialback once reset is set, like an idle connection to a host that has rebooted.
+type staleConn struct {
+	net.Conn
+	reset *atomic.Bool
+}
+
+func (c staleConn) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("rocketdDialback")) && c.reset.CompareAndSwap(true, false) {
+		return 0, errors.Join(syscall.ECONNRESET, c.Close())
+	}
+	return c.Conn.Write(b)
+}
+
+func TestASlaveGetsPasswordsWithItsFirstSyncAfterAReboot(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, _ := newPairWithUser(t, dialerHost)
+		require.NoError(t, p.slave.stop())
+		p.mustCall(protocol.AuthCreateUser, "username=bob", `{"password":"of-bob"}`)
+		p.resetDialback.Store(true)
+		p.runSlave()
+		p.slave.setMaster(dialerHost+":10911", dialerHost+":10912")
+		testkit.Eventually(t, func() bool { _, known := p.slave.auth.Accounts.User("bob"); return known }, "the slave has the user")
+		require.False(t, p.resetDialback.Load(), "the connection was reset")
+		require.NotContains(t, p.logs.String(), "hides its users' passwords", "the slave was in sync without the user")
 	})
 }
 

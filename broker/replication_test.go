@@ -43,6 +43,7 @@ type pair struct {
 	disableAccountAt      atomic.Int32 // a request code that sets accountDisabled
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
+	resetDialback         atomic.Bool  // the next dialback finds its connection reset
 }
 
 // newPair starts both Brokers. The test must run in withVirtualTime.
@@ -123,8 +124,11 @@ func (p *pair) stop(b *liveBroker) {
 
 func (p *pair) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := p.network.Dial(ctx, network, addr)
-	if err != nil || !strings.HasSuffix(addr, ":10912") {
-		return conn, err
+	if err != nil {
+		return nil, err
+	}
+	if !strings.HasSuffix(addr, ":10912") {
+		return staleConn{conn, &p.resetDialback}, nil
 	}
 	gated := &gatedConn{Conn: conn, gate: &p.gate, closed: make(chan struct{})}
 	p.gate.mu.Lock()

@@ -144,6 +144,9 @@ func (m *Manager) dialBack(ctx context.Context, id int64, addr string, req *prot
 		return err
 	}
 	resp, err := m.Cluster.Call(ctx, addr, query)
+	if errors.Is(err, remoting.ErrClosed) { // the connection may be from before the replica's reboot
+		resp, err = m.Cluster.Call(ctx, addr, query)
+	}
 	if err == nil && string(resp.Body) != "true" {
 		err = fmt.Errorf("%s %w", addr, errOtherSigner)
 	}
