@@ -114,18 +114,33 @@ func (c staleConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestASlaveGetsPasswordsWithItsFirstSyncAfterAReboot(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p, _ := newPairWithUser(t, dialerHost)
-		require.NoError(t, p.slave.stop())
-		p.mustCall(protocol.AuthCreateUser, "username=bob", `{"password":"of-bob"}`)
-		p.resetDialback.Store(true)
-		p.runSlave()
-		p.slave.setMaster(dialerHost+":10911", dialerHost+":10912")
-		testkit.Eventually(t, func() bool { _, known := p.slave.auth.Accounts.User("bob"); return known }, "the slave has the user")
-		require.False(t, p.resetDialback.Load(), "the connection was reset")
-		require.NotContains(t, p.logs.String(), "hides its users' passwords", "the slave was in sync without the user")
-	})
+func TestAReturningSlaveIsNotInSyncWithoutNewUsers(t *testing.T) {
+	for name, whileDown := range map[string]func(*virtualPair){
+		"rebooted": func(p *virtualPair) { p.resetDialback.Store(true) },
+		"rebooted before this master's first dialback": func(p *virtualPair) {
+			require.NoError(p.t, p.master.stop())
+			p.runMaster(p.masterDisk)
+			p.resetDialback.Store(true)
+		},
+		"moved": func(p *virtualPair) {
+			p.change = func(c *Config) { c.ListenPort = 11911 }
+			p.slavePort.Store(11911)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p, _ := newPairWithUser(t, dialerHost)
+				require.NoError(t, p.slave.stop())
+				p.mustCall(protocol.AuthCreateUser, "username=bob", `{"password":"of-bob"}`)
+				whileDown(p)
+				p.runSlave()
+				p.slave.setMaster(dialerHost+":10911", dialerHost+":10912")
+				testkit.Eventually(t, func() bool { _, known := p.slave.auth.Accounts.User("bob"); return known }, "the slave has the user")
+				require.False(t, p.resetDialback.Load(), "no dialback has found its connection reset")
+				require.NotContains(t, p.logs.String(), "hides its users' passwords", "the slave was in sync without the user")
+			})
+		})
+	}
 }
 
 func TestUsersAreReplicatedToAnotherPortWhileTheNameServerIsDown(t *testing.T) {

@@ -44,6 +44,7 @@ type pair struct {
 	tables                atomic.Int32 // how many metadata tables the slave has fetched
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 	resetDialback         atomic.Bool  // the next dialback finds its connection reset
+	slavePort             atomic.Int32 // the slave's port in the responses of serveNames; 0 for the default
 }
 
 // newPair starts both Brokers. The test must run in withVirtualTime.

@@ -91,7 +91,7 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 	}
 	err := m.verifySignature(ctx, sender, c.Request())
 	// A slave that can be elected must not become in sync without the users that were acknowledged in its absence.
-	if err != nil && !errors.Is(err, errUnsigned) && (fromMaster || m.epoch != nil) {
+	if err != nil && !errors.Is(err, errUnsigned) && (fromMaster || m.epoch != nil || errors.Is(err, errMayHaveMoved)) {
 		return false, protocol.Errorf(protocol.SystemBusy, "failed to verify the replica's signature: %v; "+
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials", err)
 	}
@@ -107,6 +107,8 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 var (
 	errUnsigned    = errors.New("the request is not signed with a replica's key")
 	errOtherSigner = errors.New("has not signed the request")
+	// errMayHaveMoved is returned once, because the next dialback looks the replica's address up again.
+	errMayHaveMoved = errors.New("the replica is not reachable at its last address")
 )
 
 // verifySignature returns nil if the replica that req names has signed it. host is where req came from.
@@ -129,7 +131,11 @@ func (m *Manager) verifySignature(ctx context.Context, host string, req *protoco
 	start := m.Clock.Now()
 	ctx, cancel := clockwork.WithTimeout(ctx, m.Clock, dialbackTimeout)
 	defer cancel()
+	remembered, _ := m.dialbacks.verified.GetStale(id)
 	err = m.dialBack(ctx, id, addr, req)
+	if err != nil && addr == remembered && !errors.Is(err, errOtherSigner) {
+		return fmt.Errorf("%w: %w", errMayHaveMoved, err)
+	}
 	if err != nil && m.Clock.Since(start) >= dialbackTimeout {
 		m.dialbacks.timedOut.Put(addr, struct{}{})
 	}
