@@ -265,24 +265,44 @@ func TestAMasterWaitsForItsSlaveIfItBecameStrictOnlyAfterThePowerLoss(t *testing
 		p := newSyncPair(t, func(c *Config) { c.NamesrvAddr = "names:9876" })
 		p.serveNames("names:9876")
 		time.Sleep(time.Minute) // the master saves its slave's address
-		disk := p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
-		require.NoError(t, p.master.stop())
-		require.NoError(t, p.slave.stop())
-
-		cfg := testConfig()
-		syncMastering(&cfg)
-		strictConfirm(&cfg)
-		waiting, err := New(cfg, Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial})
-		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		ended := make(chan error, 1)
-		go func() { ended <- waiting.Run(ctx) }()
-		time.Sleep(2 * time.Minute)
-		require.ErrorContains(t, waiting.CheckReady(), "only a slave may have acknowledged messages")
-		cancel()
-		require.NoError(t, <-ended)
+		p.requireWaitAfterPowerLoss(strictConfirm)
 	})
+}
+
+func TestANewMasterSavesItsFirstSlaveAtOnce(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: syncMastering}}
+		p.serveNames("names:9876")
+		p.runMaster(p.masterDisk)
+		synctest.Wait() // the master has found no slave
+		p.change = nil
+		p.runSlave()
+		time.Sleep(100 * time.Millisecond)
+		p.send("T", 1)
+		p.requireWaitAfterPowerLoss(func(*Config) {})
+	})
+}
+
+// requireWaitAfterPowerLoss cuts the master's power, stops the slave, and requires that the restarted master waits for it.
+func (p *virtualPair) requireWaitAfterPowerLoss(change func(*Config)) {
+	t := p.t
+	disk := p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
+	require.NoError(t, p.master.stop())
+	require.NoError(t, p.slave.stop())
+
+	cfg := testConfig()
+	syncMastering(&cfg)
+	change(&cfg)
+	waiting, err := New(cfg, Deps{FS: disk, Clock: clockwork.NewRealClock(), Listen: p.network.Listen, Dial: p.dial})
+	require.NoError(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- waiting.Run(ctx) }()
+	time.Sleep(2 * time.Minute)
+	require.ErrorContains(t, waiting.CheckReady(), "only a slave may have acknowledged messages")
+	cancel()
+	require.NoError(t, <-ended)
 }
 
 func TestAPromotedSlaveGetsMissingMessagesFromAnotherSlave(t *testing.T) {

@@ -141,8 +141,9 @@ type node struct {
 	takingOver     atomic.Bool // this master has yet to merge the state of a slave that may be running
 	repairsUnsaved atomic.Bool // see repairs.go
 	hadSlave       atomic.Bool
-	rocketdMaster  atomic.Bool // see masterkind.go
-	hasSavedSlaves atomic.Bool // slaves.json is not empty
+	firstSlave     notify.Signal // signaled when hadSlave is set
+	rocketdMaster  atomic.Bool   // see masterkind.go
+	hasSavedSlaves atomic.Bool   // slaves.json is not empty
 	tables         []replicatedTable
 	offsetsVersion offsetsVersion
 	pending        pendingProgress // used only by a slave
@@ -180,11 +181,14 @@ type Manager struct {
 func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker(), credentials: replicaCredentials(&cfg)}
 	n.leases.saving = make(chan struct{}, 1)
+	n.firstSlave = notify.NewSignal()
 	n.dialbacks = newDialbackCache(n.Clock)
 	m := &Manager{node: n, createdMs: n.Clock.Now().UnixMilli()}
 	n.tables = m.replicatedTables()
 	n.ha = ha.NewMaster(replicableLog{n}, n.haSettings, n.Clock, n.HALog, func() {
-		m.hadSlave.Store(true)
+		if !m.hadSlave.Swap(true) {
+			m.firstSlave.Notify()
+		}
 		m.onAck()
 	})
 	switch {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/base/run"
 	"rocketd/table"
 )
 
@@ -129,7 +128,7 @@ func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) err
 	}
 	var known []string // the HA connections at the last lookup
 	var due time.Time
-	for logged := false; ctx.Err() == nil; run.Sleep(ctx, r.Clock, slaveCheckInterval) {
+	for logged, early := false, false; ctx.Err() == nil; early = r.awaitSlaveCheck(ctx) {
 		r.hasSavedSlaves.Store(len(saved.addrs) > 0)
 		r.saveReportingSlaves(saved)
 		var connected []string
@@ -140,6 +139,9 @@ func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) err
 			continue
 		}
 		known, due = connected, r.Clock.Now().Add(SyncInterval)
+		if early { // a slave with haMasterAddress may register just after it has connected
+			due = r.Clock.Now()
+		}
 		members, err := r.Cluster.AllMembers(ctx)
 		if err != nil {
 			continue // the registration logs it
@@ -155,4 +157,16 @@ func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) err
 		}
 	}
 	return nil
+}
+
+// awaitSlaveCheck waits for slaveCheckInterval, and reports whether the first slave has connected before its end. A new master
+// that has not saved that slave's address recovers nothing after a power loss.
+func (r staticMaster) awaitSlaveCheck(ctx context.Context) (early bool) {
+	select {
+	case <-r.firstSlave:
+		return true
+	case <-ctx.Done():
+	case <-r.Clock.After(slaveCheckInterval):
+	}
+	return false
 }
