@@ -79,8 +79,12 @@ func (c *client) serveTelemetry(ch *channel, nextSync time.Time) time.Time {
 			commands <- cmd
 		}
 	}()
-	for {
+	for sentSettings := false; ; {
 		var out *v2.TelemetryCommand
+		wait := time.Until(nextSync)
+		if !sentSettings {
+			wait = min(wait, time.Second)
+		}
 		select {
 		case cmd, open := <-commands:
 			if !open {
@@ -89,8 +93,11 @@ func (c *client) serveTelemetry(ch *channel, nextSync time.Time) time.Time {
 			if out = c.onCommand(ch, cmd); c.grpc.effective.Load() == nil {
 				cancel() // the start has failed, and the application repeats it
 			}
-		case <-time.After(time.Until(nextSync)):
-			nextSync = time.Now().Add(c.sdk.settingsSync)
+		case <-time.After(wait):
+			if time.Now().Before(nextSync) && !c.quiet.Load() { // a stream without settings gets no checks either; see keepTelemetry
+				continue
+			}
+			nextSync, sentSettings = time.Now().Add(c.sdk.settingsSync), true
 			out = &v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: c.grpc.requested.Load()}}
 		}
 		if out != nil {
