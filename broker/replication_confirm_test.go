@@ -305,6 +305,27 @@ func (p *virtualPair) requireWaitAfterPowerLoss(change func(*Config)) {
 	require.NoError(t, <-ended)
 }
 
+func TestAPromotedOnlySlaveRecreatesANewTopicThatItHasMessagesOf(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		p.send("T", 1)
+		p.awaitInSync(1)
+		p.rejected.Store(protocol.GetAllTopicConfig)
+		p.send("New", 2)
+		time.Sleep(time.Second)
+		_, known := p.slave.topics.Get("New")
+		require.False(t, known)
+		require.Len(t, p.slave.records("New"), 2)
+		require.NoError(t, p.master.stop())
+		require.NoError(t, p.slave.stop())
+
+		p.master = p.run(p.slaveDisk, func(*Config) {}) // without a NameServer that lists a slave
+		_, known = p.master.topics.Get("New")
+		require.True(t, known)
+		require.Len(t, p.master.records("New"), 2)
+	})
+}
+
 func TestAPromotedSlaveGetsMissingMessagesFromAnotherSlave(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newSyncPair(t, nil)
