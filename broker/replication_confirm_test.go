@@ -307,23 +307,38 @@ func (p *virtualPair) requireWaitAfterPowerLoss(change func(*Config)) {
 
 func TestAPromotedOnlySlaveRecreatesANewTopicThatItHasMessagesOf(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newVirtualPair(t)
-		p.send("T", 1)
-		p.awaitInSync(1)
-		p.rejected.Store(protocol.GetAllTopicConfig)
-		p.send("New", 2)
-		time.Sleep(time.Second)
-		_, known := p.slave.topics.Get("New")
-		require.False(t, known)
-		require.Len(t, p.slave.records("New"), 2)
-		require.NoError(t, p.master.stop())
-		require.NoError(t, p.slave.stop())
-
-		p.master = p.run(p.slaveDisk, func(*Config) {}) // without a NameServer that lists a slave
-		_, known = p.master.topics.Get("New")
-		require.True(t, known)
-		require.Len(t, p.master.records("New"), 2)
+		require.True(t, newVirtualPair(t).promoteWithoutNewTopic())
 	})
+}
+
+func TestAPromotedOnlySlaveRecreatesNoTopicThatAJavaMasterMayHaveDeleted(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem()}}
+		p.noLeases.Store(true)
+		p.serveNames("names:9876")
+		p.runMaster(p.masterDisk)
+		p.runSlave()
+		require.False(t, p.promoteWithoutNewTopic())
+	})
+}
+
+// promoteWithoutNewTopic promotes the slave when it has a topic's messages but not its configuration. It reports whether the
+// topic exists afterwards.
+func (p *virtualPair) promoteWithoutNewTopic() (exists bool) {
+	p.send("T", 1)
+	time.Sleep(20 * time.Second) // the slave replicates the metadata
+	p.rejected.Store(protocol.GetAllTopicConfig)
+	p.send("New", 2)
+	time.Sleep(time.Second)
+	_, exists = p.slave.topics.Get("New")
+	require.False(p.t, exists)
+	require.NoError(p.t, p.master.stop())
+	require.NoError(p.t, p.slave.stop())
+
+	p.master = p.run(p.slaveDisk, func(*Config) {}) // without a NameServer that lists a slave
+	require.Len(p.t, p.master.records("New"), 2)
+	_, exists = p.master.topics.Get("New")
+	return exists
 }
 
 func TestAPromotedSlaveGetsMissingMessagesFromAnotherSlave(t *testing.T) {

@@ -37,6 +37,7 @@ type pair struct {
 	rounds                atomic.Int32 // how often the slave has queried the master's max offset
 	busy                  atomic.Bool  // the master rejects VIEW_MESSAGE_BY_ID with SYSTEM_BUSY
 	oldRelease            atomic.Bool  // the master acts like an earlier release, which does not report metadata versions
+	noLeases              atomic.Bool  // the master reports no leases, so that its slave takes it for Java
 	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
 	denied                atomic.Int32 // a request code that the master rejects with NO_PERMISSION
 	accountDisabled       atomic.Bool  // the master rejects all requests with NO_PERMISSION
@@ -94,6 +95,8 @@ func (p *pair) count(_ context.Context, c *remoting.Call) error {
 	case code == protocol.ExchangeBrokerHAInfo && p.oldRelease.Load():
 		c.Request().Body = nil // an earlier release ignores the body and this field
 		c.Request().SetField("queueEndsFrom", "0")
+	case code == protocol.GetAllDelayOffset && p.noLeases.Load():
+		c.Request().Fields = nil
 	}
 	return nil
 }

@@ -94,7 +94,9 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	case err == nil && slaves == 0:
 		r.Log.Info().Msg("crash recovery found no slave in the NameServers, so the master starts with the messages on its own disk")
 	}
-	if slaves == 0 && !r.Offsets.Following() { // a promoted slave may have got a topic's messages, but not its configuration
+	// A promoted slave may have a new topic's messages but not its configuration. Under Java, a deleted topic looks the same.
+	mayLackTopics := r.Offsets.Following() && file.rocketdMaster
+	if slaves == 0 && !mayLackTopics {
 		return stopped
 	}
 	// This runs even if nothing was copied, because an earlier start may have been killed after its copy.

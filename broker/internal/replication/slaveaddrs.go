@@ -152,7 +152,7 @@ func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) err
 		if err != nil && !logged {
 			r.Log.Warn().Err(err).Msg("failed to save the addresses of this master's slaves; retrying")
 		}
-		if logged = err != nil; err == nil && len(members) >= len(connected) {
+		if logged = err != nil; err == nil && !early && len(members) >= len(connected) {
 			due = r.Clock.Now().Add(slaveLookupInterval)
 		}
 	}
