@@ -4,12 +4,15 @@ package broker
 
 import (
 	"fmt"
+	"math"
 	"math/rand"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/internal/replication"
 	"rocketd/protocol"
 	"rocketd/vfs"
 )
@@ -17,7 +20,17 @@ import (
 // syncTime is enough for a slave to replicate the metadata, and to save its offsets.
 const syncTime = 20 * time.Second
 
-// forSmallAndLargeTables runs a test with few topics, and with so many that a slave checks only the changed ones.
+// withSyncedPair runs a test once the slave has the topic T.
+func withSyncedPair(t *testing.T, test func(*virtualPair)) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newVirtualPair(t)
+		p.send("T", 1)
+		time.Sleep(syncTime)
+		test(p)
+	})
+}
+
+// forSmallAndLargeTables runs a test with few topics, and with so many that a slave fetches only the changed ones.
 func forSmallAndLargeTables(t *testing.T, test func(*virtualPair)) {
 	for _, topics := range []int{1, 600} {
 		t.Run(fmt.Sprint(topics, " topics"), func(t *testing.T) {
@@ -93,48 +106,127 @@ func TestAPromotionRecreatesNoTopicThatWasDeletedWithoutATombstone(t *testing.T)
 	})
 }
 
-func TestAPromotionRecreatesOnlyTheCopiedTopicsThatTheOtherSlaveHas(t *testing.T) {
-	for _, tombstones := range []bool{true, false} {
-		t.Run(fmt.Sprint("tombstones=", tombstones), func(t *testing.T) {
-			withVirtualTime(t, func(t *testing.T) {
-				p := newVirtualPair(t)
-				p.noTombstones.Store(!tombstones)
-				p.send("T", 1)
-				time.Sleep(syncTime)
-				require.NoError(t, p.slave.stop())
-				outdated := p.slaveDisk
-				p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
-				p.runSlave()
-				p.send("Kept", 1)
-				time.Sleep(2 * time.Minute)
-				p.send("Deleted", 1)
-				p.deleteTopic("Deleted")
-				if !tombstones {
-					time.Sleep(time.Minute)
-				}
-				p.send("T", 1)
-				time.Sleep(time.Second)
-				require.NoError(t, p.master.stop())
+// withOutdatedSlave runs a test with a slave that has replaced a stopped one, whose disk is outdated.
+func withOutdatedSlave(t *testing.T, test func(p *virtualPair, outdated *vfs.Mem)) {
+	withSyncedPair(t, func(p *virtualPair) {
+		require.NoError(p.t, p.slave.stop())
+		outdated := p.slaveDisk
+		p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
+		p.runSlave()
+		test(p, outdated)
+	})
+}
 
-				p.runMaster(outdated)
-				p.requireTopic("Kept", protocol.Success)
-				p.requireTopic("Deleted", protocol.TopicNotExist)
+// requireCopiedTopics creates two topics and deletes one, and checks that only the other one exists after promote.
+func (p *virtualPair) requireCopiedTopics(promote func()) {
+	p.send("Kept", 1)
+	time.Sleep(2 * time.Minute)
+	p.send("Deleted", 1)
+	p.deleteTopic("Deleted")
+	require.NoError(p.t, p.master.stop())
+	promote()
+	p.requireTopic("Kept", protocol.Success)
+	p.requireTopic("Deleted", protocol.TopicNotExist)
+}
+
+func TestAPromotionRecreatesOnlyTheCopiedTopicsThatTheOtherSlaveHas(t *testing.T) {
+	for _, source := range []struct {
+		name                string
+		noTombstones, isOld bool
+		outage              time.Duration
+	}{
+		{name: "a slave of rocketd"},
+		{name: "a slave of Java", noTombstones: true},
+		{name: "an earlier release", isOld: true},
+		{name: "Java", noTombstones: true, isOld: true, outage: time.Minute},
+	} {
+		t.Run(source.name, func(t *testing.T) {
+			withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+				p.noTombstones.Store(source.noTombstones)
+				p.requireCopiedTopics(func() {
+					time.Sleep(source.outage)
+					p.oldRelease.Store(source.isOld)
+					p.runMaster(outdated)
+				})
 			})
 		})
 	}
 }
 
-func TestAPromotionRecreatesANewTopicThatNeitherSlaveHas(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newVirtualPair(t)
-		p.send("T", 1)
+func TestAPromotionThatWasKilledAfterItsCopyRecreatesTheSameTopicsWithoutTheOtherSlave(t *testing.T) {
+	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+		p.noTombstones.Store(true)
+		p.requireCopiedTopics(func() {
+			before := outdated.Clone()
+			p.runMaster(outdated)
+			require.NoError(p.t, p.master.stop())
+			require.NoError(p.t, p.slave.stop())
+			for _, name := range []string{"/store/config/topics.json", "/store/config/consumerOffset.json"} { // the start writes these after its copy
+				text, err := vfs.ReadFile(before, name)
+				require.NoError(p.t, err)
+				require.NoError(p.t, vfs.WriteFile(outdated, name, text))
+			}
+			time.Sleep(time.Hour)
+			p.master = p.run(outdated, func(*Config) {})
+			require.Equal(p.t, 2, strings.Count(p.logs.String(), "recreating the topic"))
+		})
+	})
+}
+
+func TestAPromotionRecreatesACopiedTopicThatTheOtherSlaveFailedToSync(t *testing.T) {
+	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
 		time.Sleep(syncTime)
 		p.sendWithoutConfig("New")
 		time.Sleep(2 * time.Minute)
 		p.send("T", 1)
 		time.Sleep(syncTime)
-		require.NoError(t, p.master.stop())
-		require.NoError(t, p.slave.stop())
+		require.NoError(p.t, p.master.stop())
+		p.rejected.Store(0)
+		p.runMaster(outdated)
+		p.requireTopic("New", protocol.Success)
+		require.Len(p.t, p.master.records("New"), 2)
+	})
+}
+
+func TestALatePromotionThatCopiesFromAJavaSlaveRecreatesItsOwnNewTopic(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		p.sendWithoutConfig("New")
+		outdated := p.slaveDisk.Clone()
+		p.send("T", 1)
+		time.Sleep(syncTime)
+		require.NoError(p.t, p.master.stop())
+		require.NoError(p.t, p.slave.stop())
+		time.Sleep(time.Hour)
+		p.rejected.Store(0)
+		p.oldRelease.Store(true)
+		p.change = func(c *Config) { c.BrokerIP2 = "slave" }
+		p.runSlave()
+		p.runMaster(outdated)
+		require.Len(p.t, p.master.records("T"), 2)
+		p.requireTopic("New", protocol.Success)
+	})
+}
+
+func TestAPromotionRecreatesNoTopicThatWasDeletedJustAfterASync(t *testing.T) {
+	forSmallAndLargeTables(t, func(p *virtualPair) {
+		p.send("Deleted", 1)
+		time.Sleep(time.Millisecond)
+		p.send("Deleted", 1)
+		time.Sleep(time.Millisecond)
+		p.mustCall(protocol.DeleteTopicInBroker, "topic=Deleted", "")
+		p.promoteAfter(0)
+		p.requireTopic("Deleted", protocol.TopicNotExist)
+	})
+}
+
+func TestAPromotionRecreatesANewTopicThatNeitherSlaveHas(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		p.sendWithoutConfig("New")
+		time.Sleep(2 * time.Minute)
+		p.send("T", 1)
+		time.Sleep(syncTime)
+		require.NoError(p.t, p.master.stop())
+		require.NoError(p.t, p.slave.stop())
 		promoted := p.slaveDisk.CrashClone(rand.New(rand.NewSource(1)))
 		p.rejected.Store(0)
 		p.runSlave()
@@ -144,54 +236,93 @@ func TestAPromotionRecreatesANewTopicThatNeitherSlaveHas(t *testing.T) {
 }
 
 func TestAPromotionAfterARollbackToJavaRecreatesNoOldTopic(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newVirtualPair(t)
-		p.send("T", 1)
-		time.Sleep(syncTime)
+	withSyncedPair(t, func(p *virtualPair) {
 		p.sendWithoutConfig("Deleted") // as Java leaves a topic that it has created and deleted
-		require.NoError(t, p.master.stop())
-		require.NoError(t, p.slave.stop())
-		require.NoError(t, vfs.WriteFile(p.slaveDisk, "/store/config/consumerOffset.json", []byte(`{"offsetTable":{}}`)))
+		require.NoError(p.t, p.master.stop())
+		require.NoError(p.t, p.slave.stop())
+		require.NoError(p.t, vfs.WriteFile(p.slaveDisk, "/store/config/consumerOffset.json", []byte(`{"offsetTable":{}}`)))
 		time.Sleep(time.Hour)
 		p.runSlave()
 		time.Sleep(syncTime)
-		require.NoError(t, p.slave.stop())
+		require.NoError(p.t, p.slave.stop())
 		p.master = p.run(p.slaveDisk, func(*Config) {})
 		p.requireTopic("Deleted", protocol.TopicNotExist)
 	})
 }
 
 func TestRebuiltQueuesDoNotRecreateATopicWhoseTombstoneTheMasterHasDropped(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newVirtualPair(t)
-		p.send("T", 1)
-		time.Sleep(syncTime)
+	withSyncedPair(t, func(p *virtualPair) {
 		p.deleteTopic("T")
-		require.NoError(t, p.master.topics.FollowRemoved(nil))
+		require.NoError(p.t, p.master.topics.FollowRemoved(nil))
 		time.Sleep(syncTime)
-		require.Empty(t, p.slave.topics.Removed())
-		require.NoError(t, p.master.stop())
-		require.NoError(t, p.slave.stop())
-		require.NoError(t, vfs.RemoveAll(p.slaveDisk, "/store/consumequeue"))
-		require.NoError(t, p.slaveDisk.Remove("/store/rocketd.queues"))
-		p.master = p.run(p.slaveDisk, func(*Config) {})
-		require.True(t, p.master.store.HasQueues("T"))
-		p.requireTopic("T", protocol.TopicNotExist)
+		require.Empty(p.t, p.slave.topics.Removed())
+		p.requireDeletedAfterRebuild("T")
 	})
 }
 
-func TestAPromotionRecreatesNoTopicThatWasDeletedBeforeTheSlaveGotItsMessages(t *testing.T) {
+func TestRebuiltQueuesDoNotRecreateATopicThatJavaHadDeletedOnThisStore(t *testing.T) {
 	forSmallAndLargeTables(t, func(p *virtualPair) {
-		p.gate.close()
-		p.send("Deleted", 2)
-		p.serve(p.master, protocol.DeleteTopicInBroker, "topic=Deleted") // times out, because the slave lags
-		time.Sleep(5 * time.Second)
-		require.False(p.t, p.slave.store.HasQueues("Deleted"))
+		require.NoError(p.t, p.slave.store.DropBefore("T", math.MaxInt64))
+		p.deleteTopic("T")
+		p.requireDeletedAfterRebuild("T")
+	})
+}
+
+func (p *virtualPair) requireDeletedAfterRebuild(topic string) {
+	require.NoError(p.t, p.master.stop())
+	require.NoError(p.t, p.slave.stop())
+	require.NoError(p.t, vfs.RemoveAll(p.slaveDisk, "/store/consumequeue"))
+	require.NoError(p.t, p.slaveDisk.Remove("/store/rocketd.queues"))
+	p.master = p.run(p.slaveDisk, func(*Config) {})
+	require.True(p.t, p.master.store.HasQueues(topic))
+	p.requireTopic(topic, protocol.TopicNotExist)
+	require.Contains(p.t, lastLine(&p.logs, "count as deleted"), `"topics":["`+topic+`"]`)
+}
+
+// deleteAheadOfSlave pauses the HA connection, and creates and deletes a topic. The slave then syncs its metadata.
+func (p *virtualPair) deleteAheadOfSlave(topic string) {
+	p.gate.close()
+	p.send(topic, 20)
+	p.serve(p.master, protocol.DeleteTopicInBroker, "topic="+topic) // times out, because the slave lags
+	time.Sleep(3 * replication.SyncInterval)
+	require.False(p.t, p.slave.store.HasQueues(topic))
+}
+
+func TestAPromotionRecreatesNoTopicThatWasDeletedBeforeTheSlaveGotItsMessages(t *testing.T) {
+	for name, resume := range map[string]func(*gate){"same connection": (*gate).open, "new connection": (*gate).disconnect} {
+		t.Run(name, func(t *testing.T) {
+			forSmallAndLargeTables(t, func(p *virtualPair) {
+				p.deleteAheadOfSlave("Deleted")
+				p.syncFails.Store(true)
+				resume(&p.gate)
+				time.Sleep(syncTime)
+				require.True(p.t, p.slave.store.HasQueues("Deleted"))
+				p.promoteAfter(0)
+				p.requireTopic("Deleted", protocol.TopicNotExist)
+			})
+		})
+	}
+}
+
+func TestAPromotionRecreatesNewTopicsAtOffsetsThatTheMasterHasReused(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		older := p.masterDisk.Clone()
+		p.deleteAheadOfSlave("Lost")
+		require.NoError(p.t, p.slave.stop())
 		p.gate.open()
+		require.NoError(p.t, p.master.stop())
+
+		p.master = p.run(older, func(*Config) {})
+		p.syncFails.Store(true)
+		p.send("Before", 1)
+		p.runSlave()
 		time.Sleep(syncTime)
-		require.True(p.t, p.slave.store.HasQueues("Deleted"))
-		p.promoteAfter(0)
-		p.requireTopic("Deleted", protocol.TopicNotExist)
+		p.send("After", 1)
+		time.Sleep(syncTime)
+		p.promoteAfter(time.Hour)
+		p.requireTopic("Before", protocol.Success)
+		p.requireTopic("After", protocol.Success)
+		require.Equal(p.t, 2, strings.Count(p.logs.String(), "recreating the topic"))
 	})
 }
 

@@ -39,6 +39,7 @@ type pair struct {
 	oldRelease            atomic.Bool  // the master acts like an earlier release, which does not report metadata versions
 	noLeases              atomic.Bool  // the master reports no leases, so that its slave takes it for Java
 	noTombstones          atomic.Bool  // the master reports no deleted topics, like Java
+	syncFails             atomic.Bool  // the master rejects the version poll that begins a metadata sync
 	rejected              atomic.Int32 // a request code that the master rejects with SYSTEM_BUSY
 	denied                atomic.Int32 // a request code that the master rejects with NO_PERMISSION
 	accountDisabled       atomic.Bool  // the master rejects all requests with NO_PERMISSION
@@ -86,7 +87,7 @@ func (p *pair) count(_ context.Context, c *remoting.Call) error {
 		c.Request().Fields = nil
 	}
 	switch code := c.Request().Code; {
-	case code == p.rejected.Load():
+	case code == p.rejected.Load(), code == protocol.ExchangeBrokerHAInfo && len(c.Request().Body) > 0 && p.syncFails.Load():
 		return protocol.Errorf(protocol.SystemBusy, "too many requests")
 	case code == p.denied.Load(), p.accountDisabled.Load():
 		return protocol.Errorf(protocol.NoPermission, "no permission")
@@ -97,8 +98,9 @@ func (p *pair) count(_ context.Context, c *remoting.Call) error {
 	case code == protocol.ViewMessageByID && p.busy.Load():
 		return protocol.Errorf(protocol.SystemBusy, "too many requests")
 	case code == protocol.ExchangeBrokerHAInfo && p.oldRelease.Load():
-		c.Request().Body = nil // an earlier release ignores the body and this field
+		c.Request().Body = nil // an earlier release ignores the body and these fields
 		c.Request().SetField("queueEndsFrom", "0")
+		c.Request().SetField("deletionOffsets", "0")
 	case code == protocol.GetAllDelayOffset && p.noLeases.Load():
 		c.Request().Fields = nil
 	}

@@ -67,8 +67,8 @@ func (r *electedMaster) Recover(context.Context) error {
 	if err := r.reconcileDeletedTopics(); err != nil {
 		return err
 	}
-	// This precedes RepairOffsets, after which the offsets no longer show that this Broker was a slave.
-	if err := r.createMissingTopics(r.newTopics(r.readSlaveAddrs().deletedTopics)); err != nil {
+	r.loadDeletionOffsets(r.readSlaveAddrs().deletionOffsets)
+	if err := r.createMissingTopics(); err != nil {
 		return err
 	}
 	if err := r.RepairOffsets(); errors.Is(err, ErrRestoreUnsaved) { // any other is logged, and the periodic save retries

@@ -144,6 +144,8 @@ type node struct {
 	firstSlave     notify.Signal // signaled when hadSlave is set
 	rocketdMaster  atomic.Bool   // see masterkind.go
 	hasSavedSlaves atomic.Bool   // slaves.json is not empty
+	savedMu        sync.Mutex    // serializes editSlaveAddrs
+	deletions      deletionTracker
 	tables         []replicatedTable
 	offsetsVersion offsetsVersion
 	pending        pendingProgress // used only by a slave

@@ -16,13 +16,3 @@ func (s *slave) noteMasterKind(p *progress) {
 		}
 	}
 }
-
-// editSlaveAddrs changes a slave's slaves.json.
-func (s *slave) editSlaveAddrs(edit func(*slaveAddrs)) error {
-	s.savedMu.Lock()
-	defer s.savedMu.Unlock()
-	saved := s.readSlaveAddrs()
-	edit(saved)
-	saved.Changed()
-	return saved.Save()
-}

@@ -193,14 +193,18 @@ func (s *slave) syncMetadata(ctx context.Context) error {
 // syncOnce runs one round of metadata replication: the tables if they are due, then the delay offsets and timer
 // checkpoint, even if a table has failed. complete reports whether those offsets were fetched.
 func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time) (complete bool, err error) {
-	logEnd := s.maxOffset()
+	tablesDue := !start.Before(state.tablesDue)
+	var began topicSync
+	if tablesDue {
+		began = s.beginTopicSync(ctx)
+	}
 	versions, err := s.pollSameMaster(ctx, state)
 	if err != nil {
 		return false, err
 	}
 	var tablesErr error
-	if !start.Before(state.tablesDue) {
-		tablesErr = s.syncTables(ctx, &versions, state, logEnd)
+	if tablesDue {
+		tablesErr = s.syncTables(ctx, &versions, state, began)
 		if errors.Is(tablesErr, errMasterUnverified) {
 			return false, tablesErr
 		}
@@ -248,15 +252,14 @@ func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.
 var errMasterUnverified = errors.New("failed to verify the master")
 
 // syncTables replaces the changed tables, and puts the offsets into state.next. A failing table does not stop the
-// others, but the master's metadata version is acknowledged only if none fails. logEnd is this slave's max offset before it
-// polled the master.
-func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings, state *syncState, logEnd int64) (failed error) {
+// others, but the master's metadata version is acknowledged only if none fails.
+func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings, state *syncState, began topicSync) (failed error) {
 	var steps []func() error
 	for _, t := range s.tables {
 		steps = append(steps, func() error {
 			err := s.syncTable(ctx, t, master.Tables[t.code], state)
 			if _, synced := state.synced[t.code]; synced && t.code == protocol.GetAllTopicConfig {
-				return s.recordDeletedTopics(logEnd) // before the next request, which may fail
+				return s.recordTopicSync(began) // before the next request, which may fail
 			}
 			return err
 		})

@@ -79,7 +79,8 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	if marks := r.store.Marks(); marks.Appended == marks.Min && len(saved) == 0 { // the disk may be missing
 		return nil
 	}
-	lostPower, copiedFrom := r.store.Crashed() && !r.store.Killed(), r.maxOffset()
+	promoted := r.loadDeletionOffsets(file.deletionOffsets)
+	lostPower := r.store.Crashed() && !r.store.Killed()
 	slaves, err := r.copyWithRetries(ctx, saved, lostPower && !flushedFirst && r.dependsOnSlaves())
 	var stopped error
 	switch {
@@ -91,18 +92,11 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	case err == nil && slaves == 0:
 		r.Log.Info().Msg("crash recovery found no slave in the NameServers, so the master starts with the messages on its own disk")
 	}
-	promoted := r.knowsDeletions(file.deletedTopics)
 	if slaves == 0 && !promoted {
 		return stopped
 	}
 	// This runs even if nothing was copied, because an earlier start may have been killed after its copy.
-	err = r.dropDeletedQueues()
-	topics := r.newTopics(file.deletedTopics)
-	r.excludeDeletedOnSlaves(ctx, topics, saved, copiedFrom)
-	if promoted && ctx.Err() != nil {
-		return cmp.Or(err, fmt.Errorf("stopped before the promotion had checked the slaves for deleted topics: %w", ErrStopped))
-	}
-	return cmp.Or(errors.Join(err, r.createMissingTopics(topics)), stopped)
+	return cmp.Or(errors.Join(r.dropDeletedQueues(), r.createMissingTopics()), stopped)
 }
 
 // copyWithRetries copies what any slave has beyond this master's commit log, and returns the number of slaves. It retries
@@ -209,6 +203,7 @@ func (r staticMaster) copyIfAhead(ctx context.Context, addr, registeredMaster st
 	if registeredMaster != "" && r.isRunning(ctx, registeredMaster) {
 		return fmt.Errorf("%s has replaced this master", registeredMaster)
 	}
+	r.adoptDeletionOffsets(ctx, addr)
 	return r.replicateFrom(ctx, masterAddrs{addr: addr, haAddr: haAddr}, end)
 }
 

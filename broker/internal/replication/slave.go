@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"context"
 	"net"
-	"sync"
 	"sync/atomic"
 
 	"rocketd/broker/ha"
@@ -37,7 +36,6 @@ type slave struct {
 
 	mode           modeState
 	membersChanged notify.Signal // signalled when a NameServer reports a change in the replica group
-	savedMu        sync.Mutex    // serializes the changes of slaves.json
 	cancelEnd      atomic.Int64  // the end of the last replicated record that cancels a delivery
 	masterSeenMs   atomic.Int64  // when a returning master last announced itself
 
@@ -49,7 +47,6 @@ type slave struct {
 	confirmed        atomic.Int64 // the newest metadata version that is on this slave's disk; it is reported to the master
 	confirmedChanged notify.Signal
 	hasQueueEnds     bool // syncQueueEnds has succeeded; used only by syncMetadata
-	deletions        deletionTracker
 }
 
 func newSlave(n *node) *slave {
@@ -97,6 +94,9 @@ func (s *slave) open() {
 		if err == nil {
 			err = s.announceMissingData(ctx, joinsLate)
 		}
+		if err == nil {
+			err = s.checkDeletionOffsets(ctx)
+		}
 		return start, err
 	}
 	s.client = ha.NewSlave(d)
@@ -106,11 +106,17 @@ func (s *slave) Recover(context.Context) error {
 	if s.epoch != nil && !s.store.Continued() {
 		_ = s.RepairOffsets() // it logs the error, and the periodic save retries
 	}
-	s.loadDeletedTopics()
+	saved := s.readSlaveAddrs()
+	if !s.loadDeletionOffsets(saved.deletionOffsets) || saved.deletionOffsets.Incomplete {
+		if err := s.saveDeletionOffsets(s.deletionOffsets()); err != nil {
+			s.Log.Warn().Err(err).Msg("failed to update slaves.json; retrying at the next metadata sync")
+		}
+	}
 	s.Offsets.BeginFollowing()
 	s.Offsets.Changed() // a promoted Broker knows from this file that it was a slave, so it is needed even without offsets
 	if s.epoch == nil {
-		s.rocketdMaster.Store(s.loadSlaveAddrs().rocketdMaster)
+		s.noteSavedSlaves(saved)
+		s.rocketdMaster.Store(saved.rocketdMaster)
 	}
 	return nil
 }
@@ -151,7 +157,6 @@ func (s *slave) onArrival(a store.Arrival) {
 		s.features.queueRestarted(a.Topic, a.QueueID)
 	}
 	if _, known := s.Topics.Get(a.Topic); !known {
-		s.deletions.checkLater(a.Topic)
 		s.syncNow.Notify()
 	}
 	if offset := s.pending.offset.Load(); offset > 0 && a.EndOffset >= offset { // with ASYNC_FLUSH the next fsync may be 10 s away

@@ -37,27 +37,31 @@ type slaveAddrsFile struct {
 	Reporting  []int64 `json:"reportingSlaves,omitempty"` // deletions.go
 	AsyncFlush bool    `json:"asyncFlush,omitempty"`      // recovery.go
 
-	DeletedTopics deletedTopics `json:"deletedTopics,omitzero"` // deletedtopics.go
+	DeletionOffsets *deletionOffsets `json:"deletionOffsets,omitempty"` // deletedtopics.go
 }
 
 // slaveAddrs is the saved addresses by broker id. It is not safe for concurrent use.
 type slaveAddrs struct {
 	*table.Kept
-	rocketdMaster bool
-	reporting     []int64
-	asyncFlush    bool // the slaves get data before its fsync
-	masterState   masterState
-	deletedTopics deletedTopics
-	master        string
-	addrs         map[int64]string
-	unlisted      map[int64]time.Time // since when no NameServer has listed a slave
+	rocketdMaster   bool
+	reporting       []int64
+	asyncFlush      bool // the slaves get data before its fsync
+	masterState     masterState
+	deletionOffsets *deletionOffsets
+	master          string
+	addrs           map[int64]string
+	unlisted        map[int64]time.Time // since when no NameServer has listed a slave
 }
 
 func (n *node) loadSlaveAddrs() *slaveAddrs {
 	s := n.readSlaveAddrs()
+	n.noteSavedSlaves(s)
+	return s
+}
+
+func (n *node) noteSavedSlaves(s *slaveAddrs) {
 	n.hasSavedSlaves.Store(len(s.addrs) > 0)
 	n.reporting.add(n.Clock.Now(), s.reporting...)
-	return s
 }
 
 func (n *node) readSlaveAddrs() *slaveAddrs {
@@ -72,12 +76,22 @@ func (n *node) readSlaveAddrs() *slaveAddrs {
 	return s
 }
 
+// editSlaveAddrs changes slaves.json on a slave, or on a master that has not started yet.
+func (n *node) editSlaveAddrs(edit func(*slaveAddrs)) error {
+	n.savedMu.Lock()
+	defer n.savedMu.Unlock()
+	saved := n.readSlaveAddrs()
+	edit(saved)
+	saved.Changed()
+	return saved.Save()
+}
+
 func (s *slaveAddrs) read(text []byte) error {
 	var content slaveAddrsFile
 	if err := fastjson.Unmarshal(text, &content); err != nil {
 		return err
 	}
-	s.rocketdMaster, s.deletedTopics = content.RocketdMaster, content.DeletedTopics
+	s.rocketdMaster, s.deletionOffsets = content.RocketdMaster, content.DeletionOffsets
 	s.masterState = masterState{content.MasterRunning, content.MasterEnd}
 	if content.Master == s.master { // a copy of the store on another host must not contact the original's slaves
 		maps.Copy(s.addrs, content.Slaves)
@@ -89,7 +103,7 @@ func (s *slaveAddrs) read(text []byte) error {
 func (s *slaveAddrs) print(w *bufio.Writer) error {
 	text, err := fastjson.Marshal(slaveAddrsFile{
 		Master: s.master, Slaves: s.addrs, Reporting: s.reporting, AsyncFlush: s.asyncFlush,
-		RocketdMaster: s.rocketdMaster, MasterRunning: s.masterState.running, MasterEnd: s.masterState.end, DeletedTopics: s.deletedTopics,
+		RocketdMaster: s.rocketdMaster, MasterRunning: s.masterState.running, MasterEnd: s.masterState.end, DeletionOffsets: s.deletionOffsets,
 	})
 	if err == nil {
 		_, err = w.Write(text)
