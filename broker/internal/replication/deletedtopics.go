@@ -8,12 +8,14 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"rocketd/broker/ha"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
 )
@@ -106,16 +108,20 @@ type topicSync struct {
 	masterEnd  int64 // the master's commit log was at least this long
 }
 
-func (s *slave) beginTopicSync(ctx context.Context) topicSync {
+// beginTopicSync must precede the poll of the table versions. It fails only if the master is unreachable.
+func (s *slave) beginTopicSync(ctx context.Context) (topicSync, error) {
 	t := &s.deletions
 	t.mu.Lock()
 	began, isFirst := topicSync{t.connection, s.maxOffset()}, t.recordedAt.IsZero()
 	t.mu.Unlock()
 	if isFirst || s.client.State().Missing > 0 { // the messages of a deleted topic may be still to come
-		_, end, _ := s.fetchLogRange(ctx, s.masterAddr()) // the sync's other requests report the error
+		_, end, err := s.fetchLogRange(ctx, s.masterAddr())
+		if errors.Is(err, ha.ErrAway) {
+			return began, err
+		}
 		began.masterEnd = max(began.masterEnd, end)
 	}
-	return began
+	return began, nil
 }
 
 // recordTopicSync saves the result of a sync if the topics have changed, and otherwise at most once per SyncInterval.

@@ -196,7 +196,9 @@ func (s *slave) syncOnce(ctx context.Context, state *syncState, start time.Time)
 	tablesDue := !start.Before(state.tablesDue)
 	var began topicSync
 	if tablesDue {
-		began = s.beginTopicSync(ctx)
+		if began, err = s.beginTopicSync(ctx); err != nil {
+			return false, err
+		}
 	}
 	versions, err := s.pollSameMaster(ctx, state)
 	if err != nil {

@@ -37,13 +37,17 @@ func TestASlaveThatLagsBehindAppliesConfirmedProgress(t *testing.T) {
 	require.Equal(t, []string{"first", "second"}, applied)
 }
 
-// restartingMaster restarts during the first request that is not for its versions.
+// restartingMaster restarts during the first request after a poll of its versions.
 type restartingMaster struct {
 	Cluster
-	requests []int32 // the codes of those requests
+	polled   bool
+	requests []int32 // the codes of the requests since then, other than polls
 }
 
-func (m *restartingMaster) Call(_ context.Context, _ string, req *protocol.Command) (*protocol.Command, error) {
+func (m *restartingMaster) Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error) {
+	if m.polled = m.polled || req.Code == protocol.ExchangeBrokerHAInfo; !m.polled {
+		return partialMaster{}.Call(ctx, addr, req)
+	}
 	if req.Code != protocol.ExchangeBrokerHAInfo {
 		m.requests = append(m.requests, req.Code)
 		return nil, io.EOF
