@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -247,6 +248,57 @@ func TestAPromotionAfterARollbackToJavaRecreatesNoOldTopic(t *testing.T) {
 		require.NoError(p.t, p.slave.stop())
 		p.master = p.run(p.slaveDisk, func(*Config) {})
 		p.requireTopic("Deleted", protocol.TopicNotExist)
+	})
+}
+
+func TestAPromotionAfterARollbackToAnEarlierReleaseRecreatesNoOldTopic(t *testing.T) {
+	forSmallAndLargeTables(t, func(p *virtualPair) {
+		const file = "/store/config/slaves.json"
+		require.NoError(p.t, p.slave.stop())
+		unchanged, err := vfs.ReadFile(p.slaveDisk, file)
+		require.NoError(p.t, err)
+		p.runSlave()
+		p.send("Deleted", 1)
+		time.Sleep(syncTime)
+		p.deleteTopic("Deleted")
+		require.NoError(p.t, p.slave.stop())
+		require.NoError(p.t, vfs.WriteFile(p.slaveDisk, file, unchanged))
+		p.promoteAfter(time.Hour)
+		p.requireTopic("Deleted", protocol.TopicNotExist)
+	})
+}
+
+func TestAPromotionRecreatesANewTopicAfterACleanShutdownAndAKill(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		require.NoError(p.t, p.slave.stop())
+		p.syncFails.Store(true)
+		p.runSlave()
+		p.send("New", 1)
+		time.Sleep(syncTime)
+		p.slaveDisk = p.slaveDisk.Clone()
+		p.promoteAfter(time.Hour)
+		p.requireTopic("New", protocol.Success)
+	})
+}
+
+func TestASlaveThatCannotSaveItsDeletionOffsetsStaysInSyncAndRetries(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		p.noTombstones.Store(true)
+		p.slaveDisk.SetFault(func(op vfs.Op) error {
+			if op.Changes() && strings.Contains(op.Name, "slaves.json") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		p.send("T", 1)
+		p.deleteTopic("T")
+		p.awaitInSync(1)
+		require.Equal(p.t, 1, strings.Count(p.logs.String(), "failed to save slaves.json"))
+		p.slaveDisk.SetFault(nil)
+		time.Sleep(syncTime)
+		p.slaveDisk = p.slaveDisk.Clone() // a kill
+		p.promoteAfter(0)
+		p.requireTopic("T", protocol.TopicNotExist)
 	})
 }
 

@@ -9,23 +9,16 @@ package replication
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"rocketd/broker/ha"
-	"rocketd/compat/fastjson"
-	"rocketd/protocol"
 )
 
-const (
-	// maxNewTopicAge is how long the configuration of a new topic is assumed to take to a slave that saves no deletionOffsets.
-	maxNewTopicAge = time.Minute
-
-	deletionOffsetsField = "deletionOffsets" // of EXCHANGE_BROKER_HA_INFO; requests a slave's deletionOffsets
-)
+// maxNewTopicAge is how long the configuration of a new topic is assumed to take to a slave that saves no deletionOffsets.
+const maxNewTopicAge = time.Minute
 
 // deletionOffsets says that a topic without a configuration was deleted if its last message precedes a commit log offset.
 type deletionOffsets struct {
@@ -33,6 +26,8 @@ type deletionOffsets struct {
 	Topics  map[string]int64 `json:"topics,omitempty"` // these replace Default; immutable
 	// Incomplete means that Default may be too low, because messages have come from a Broker without deletionOffsets.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// StoppedAt is the max offset of a stopped slave. If its commit log has grown since, an earlier release has run.
+	StoppedAt *int64 `json:"stoppedAt,omitempty"`
 }
 
 func (o deletionOffsets) of(topic string) int64 {
@@ -48,10 +43,11 @@ func (o deletionOffsets) highest() int64 {
 
 // deletionTracker has the deletionOffsets of a slave, or of a master during its recovery.
 type deletionTracker struct {
-	mu         sync.Mutex // guards all fields, and is held during a save
+	mu         sync.Mutex // guards all fields once the Broker has started, and is held during a save
 	offsets    deletionOffsets
+	unsaved    bool      // the last save has failed
 	connection int64     // counts a slave's HA connections
-	recordedAt time.Time // when recordTopicSync last succeeded during this connection
+	recordedAt time.Time // when a sync was last recorded during this connection
 	mark       string    // the version of the topic table at that time
 }
 
@@ -62,7 +58,8 @@ func (n *node) loadDeletionOffsets(saved *deletionOffsets) (current bool) {
 	if saved != nil {
 		offsets = *saved
 	}
-	current = saved != nil && n.Offsets.Following()
+	current = saved != nil && n.Offsets.Following() && (saved.StoppedAt == nil || n.maxOffset() <= *saved.StoppedAt)
+	offsets.StoppedAt = nil
 	if offsets.Incomplete || !current {
 		offsets = n.completeByAge(offsets)
 	}
@@ -95,11 +92,30 @@ func (n *node) deletionOffsets() deletionOffsets {
 	return offsets
 }
 
-func (n *node) saveDeletionOffsets(offsets deletionOffsets) error {
-	if err := n.editSlaveAddrs(func(file *slaveAddrs) { file.deletionOffsets = &offsets }); err != nil {
-		return fmt.Errorf("failed to save which topics were deleted: %w", err)
+// saveDeletionOffsets replaces the offsets. A failure is only logged, because it must not stop the replication of messages.
+func (n *node) saveDeletionOffsets(offsets deletionOffsets) {
+	t := &n.deletions
+	err := n.editSlaveAddrs(func(file *slaveAddrs) { file.deletionOffsets = &offsets })
+	if err != nil && !t.unsaved {
+		n.Log.Warn().Err(err).Msg("failed to save slaves.json; until a retry succeeds, a promotion may confuse new and deleted topics")
 	}
-	return nil
+	t.offsets, t.unsaved = offsets, err != nil
+}
+
+// resumeDeletionOffsets runs at a slave's start, before it marks its consumer offsets as a slave's.
+func (s *slave) resumeDeletionOffsets(saved *deletionOffsets) {
+	if !s.loadDeletionOffsets(saved) || saved.Incomplete || saved.StoppedAt != nil {
+		s.saveDeletionOffsets(s.deletions.offsets)
+	}
+}
+
+// recordStop runs when a slave has stopped replicating.
+func (s *slave) recordStop() {
+	s.deletions.mu.Lock()
+	defer s.deletions.mu.Unlock()
+	offsets := s.deletions.offsets
+	offsets.StoppedAt = new(s.maxOffset())
+	s.saveDeletionOffsets(offsets)
 }
 
 // topicSync is the state before a sync of the topics.
@@ -125,88 +141,15 @@ func (s *slave) beginTopicSync(ctx context.Context) (topicSync, error) {
 }
 
 // recordTopicSync saves the result of a sync if the topics have changed, and otherwise at most once per SyncInterval.
-func (s *slave) recordTopicSync(began topicSync) error {
+func (s *slave) recordTopicSync(began topicSync) {
 	t, mark := &s.deletions, s.Topics.Mark()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if began.connection != t.connection || (mark == t.mark && s.Clock.Since(t.recordedAt) < SyncInterval) {
-		return nil
+		return
 	}
-	if t.recordedAt.IsZero() || began.masterEnd > t.offsets.Default {
-		t.offsets, t.recordedAt = deletionOffsets{Default: max(began.masterEnd, t.offsets.Default)}, time.Time{}
-		if err := s.saveDeletionOffsets(t.offsets); err != nil {
-			return err
-		}
+	if t.unsaved || len(t.offsets.Topics) > 0 || began.masterEnd > t.offsets.Default {
+		s.saveDeletionOffsets(deletionOffsets{Default: max(began.masterEnd, t.offsets.Default)})
 	}
 	t.mark, t.recordedAt = mark, s.Clock.Now()
-	return nil
-}
-
-// checkDeletionOffsets runs before each HA connection. Offsets beyond this slave's commit log describe that of an earlier
-// master, and could cover a new topic of this one.
-func (s *slave) checkDeletionOffsets(ctx context.Context) error {
-	t := &s.deletions
-	t.mu.Lock()
-	t.connection, t.recordedAt = t.connection+1, time.Time{}
-	highest := t.offsets.highest()
-	t.mu.Unlock()
-	if highest <= s.maxOffset() {
-		return nil
-	}
-	var master deletionOffsets
-	addr := s.masterAddr()
-	if addr != "" { // with haMasterAddress it may be unknown
-		_, master.Default, _ = s.fetchLogRange(ctx, addr) // 0 after an error, which covers no topic
-	}
-	merged := s.mergeDeletionOffsets(ctx, addr, master)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	err := s.saveDeletionOffsets(merged)
-	if err == nil {
-		t.offsets = merged
-	}
-	return err
-}
-
-// adoptDeletionOffsets runs before a master copies from a slave, which may be down when a killed start is repeated. No failure
-// prevents the copy.
-func (r staticMaster) adoptDeletionOffsets(ctx context.Context, addr string) {
-	req := request(protocol.ExchangeBrokerHAInfo)
-	req.SetField(deletionOffsetsField, "1")
-	var theirs deletionOffsets
-	switch body, err := r.call(ctx, addr, req); {
-	case len(body) > 0:
-		_ = fastjson.Unmarshal(body, &theirs) // without offsets, no copied topic counts as deleted
-	case unlessUnsupported(err) == nil: // Java or an earlier release
-		theirs.Incomplete = true
-	}
-	r.deletions.offsets = r.mergeDeletionOffsets(ctx, addr, theirs)
-	if err := r.saveDeletionOffsets(r.deletions.offsets); err != nil {
-		r.Log.Warn().Err(err).Msg("failed to update slaves.json; recovering the messages from the slave anyway")
-	}
-}
-
-// mergeDeletionOffsets returns the offsets for a commit log that is continued from the Broker at addr, given its offsets.
-func (n *node) mergeDeletionOffsets(ctx context.Context, addr string, theirs deletionOffsets) deletionOffsets {
-	var topics protocol.TopicConfigTable
-	if addr == "" || n.callJSON(ctx, addr, tableRequest(protocol.GetAllTopicConfig), &topics) != nil {
-		theirs = deletionOffsets{} // they hold only together with the topics
-	}
-	own, end := n.deletionOffsets(), n.maxOffset()
-	merged := deletionOffsets{Default: max(min(own.Default, end), theirs.Default), Topics: map[string]int64{}, Incomplete: theirs.Incomplete}
-	names := slices.Collect(maps.Keys(n.missingTopics()))
-	names = slices.AppendSeq(names, maps.Keys(own.Topics))
-	names = slices.AppendSeq(names, maps.Keys(theirs.Topics))
-	names = slices.AppendSeq(names, maps.Keys(topics.TopicConfigTable))
-	names = slices.AppendSeq(names, maps.Keys(topics.RemovedTopics))
-	for _, name := range names {
-		offset := max(min(own.of(name), end), topics.RemovedTopics[name])
-		if topics.TopicConfigTable[name] == nil {
-			offset = max(offset, theirs.of(name))
-		}
-		if _, known := n.Topics.Get(name); !known && (offset != merged.Default || merged.Incomplete) {
-			merged.Topics[name] = offset
-		}
-	}
-	return merged
 }

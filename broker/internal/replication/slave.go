@@ -95,7 +95,7 @@ func (s *slave) open() {
 			err = s.announceMissingData(ctx, joinsLate)
 		}
 		if err == nil {
-			err = s.checkDeletionOffsets(ctx)
+			s.checkDeletionOffsets(ctx)
 		}
 		return start, err
 	}
@@ -107,11 +107,7 @@ func (s *slave) Recover(context.Context) error {
 		_ = s.RepairOffsets() // it logs the error, and the periodic save retries
 	}
 	saved := s.readSlaveAddrs()
-	if !s.loadDeletionOffsets(saved.deletionOffsets) || saved.deletionOffsets.Incomplete {
-		if err := s.saveDeletionOffsets(s.deletionOffsets()); err != nil {
-			s.Log.Warn().Err(err).Msg("failed to update slaves.json; retrying at the next metadata sync")
-		}
-	}
+	s.resumeDeletionOffsets(saved.deletionOffsets)
 	s.Offsets.BeginFollowing()
 	s.Offsets.Changed() // a promoted Broker knows from this file that it was a slave, so it is needed even without offsets
 	if s.epoch == nil {
@@ -134,6 +130,7 @@ func (s *slave) start(g *run.Group, stages Stages) {
 		if s.cfg.ActingMaster {
 			g.Go(0, "group", s.watchMembers)
 		}
+		defer s.recordStop()
 		defer s.applyFinalProgress()
 		return g.Wait()
 	})
