@@ -255,9 +255,11 @@ func TestAPromotionAfterARollbackToAnEarlierReleaseRecreatesNoOldTopic(t *testin
 	forSmallAndLargeTables(t, func(p *virtualPair) {
 		const file = "/store/config/slaves.json"
 		require.NoError(p.t, p.slave.stop())
+		p.rejected.Store(protocol.GetAllTopicConfig) // a start that does not get to replicate
+		p.runSlave()
 		unchanged, err := vfs.ReadFile(p.slaveDisk, file)
 		require.NoError(p.t, err)
-		p.runSlave()
+		p.rejected.Store(0)
 		p.send("Deleted", 1)
 		time.Sleep(syncTime)
 		p.deleteTopic("Deleted")

@@ -26,7 +26,7 @@ type deletionOffsets struct {
 	Topics  map[string]int64 `json:"topics,omitempty"` // these replace Default; immutable
 	// Incomplete means that Default may be too low, because messages have come from a Broker without deletionOffsets.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// StoppedAt is the max offset of a stopped slave. If its commit log has grown since, an earlier release has run.
+	// StoppedAt is a slave's max offset from its shutdown until its next HA connection. A longer commit log makes the offsets outdated.
 	StoppedAt *int64 `json:"stoppedAt,omitempty"`
 }
 
@@ -59,7 +59,6 @@ func (n *node) loadDeletionOffsets(saved *deletionOffsets) (current bool) {
 		offsets = *saved
 	}
 	current = saved != nil && n.Offsets.Following() && (saved.StoppedAt == nil || n.maxOffset() <= *saved.StoppedAt)
-	offsets.StoppedAt = nil
 	if offsets.Incomplete || !current {
 		offsets = n.completeByAge(offsets)
 	}
@@ -104,13 +103,14 @@ func (n *node) saveDeletionOffsets(offsets deletionOffsets) {
 
 // resumeDeletionOffsets runs at a slave's start, before it marks its consumer offsets as a slave's.
 func (s *slave) resumeDeletionOffsets(saved *deletionOffsets) {
-	if !s.loadDeletionOffsets(saved) || saved.Incomplete || saved.StoppedAt != nil {
-		s.saveDeletionOffsets(s.deletions.offsets)
+	if !s.loadDeletionOffsets(saved) || saved.Incomplete {
+		s.recordStop()
 	}
 }
 
-// recordStop runs when a slave has stopped replicating.
+// recordStop runs while a slave does not replicate. Next, a release may run that does not update the offsets.
 func (s *slave) recordStop() {
+	_ = s.store.DropHalf() // the next start could round a partial filler up
 	s.deletions.mu.Lock()
 	defer s.deletions.mu.Unlock()
 	offsets := s.deletions.offsets

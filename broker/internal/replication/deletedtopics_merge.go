@@ -22,6 +22,10 @@ func (s *slave) checkDeletionOffsets(ctx context.Context) {
 	t := &s.deletions
 	t.mu.Lock()
 	t.connection, t.recordedAt = t.connection+1, time.Time{}
+	if offsets := t.offsets; offsets.StoppedAt != nil || t.unsaved {
+		offsets.StoppedAt = nil
+		s.saveDeletionOffsets(offsets)
+	}
 	highest := t.offsets.highest()
 	t.mu.Unlock()
 	if highest <= s.maxOffset() {

@@ -143,7 +143,7 @@ type node struct {
 	hadSlave       atomic.Bool
 	firstSlave     notify.Signal // signaled when hadSlave is set
 	rocketdMaster  atomic.Bool   // see masterkind.go
-	hasSavedSlaves atomic.Bool   // slaves.json is not empty
+	hasSavedSlaves atomic.Bool   // slaves.json lists slaves
 	savedMu        sync.Mutex    // serializes editSlaveAddrs
 	deletions      deletionTracker
 	tables         []replicatedTable

@@ -130,9 +130,12 @@ func (s *slave) start(g *run.Group, stages Stages) {
 		if s.cfg.ActingMaster {
 			g.Go(0, "group", s.watchMembers)
 		}
-		defer s.recordStop()
-		defer s.applyFinalProgress()
-		return g.Wait()
+		err := g.Wait()
+		s.applyFinalProgress()
+		if s.epoch == nil || !s.epoch.deposed.Load() { // after an election, this process restarts the Broker
+			s.recordStop()
+		}
+		return err
 	})
 }
 

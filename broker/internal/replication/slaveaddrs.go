@@ -65,14 +65,19 @@ func (n *node) noteSavedSlaves(s *slaveAddrs) {
 }
 
 func (n *node) readSlaveAddrs() *slaveAddrs {
+	s := n.newSlaveAddrs()
+	if err := s.Load(); err != nil {
+		n.Log.Warn().Err(err).Msg("failed to read slaves.json; only the NameServers are queried for the addresses of slaves")
+	}
+	return s
+}
+
+func (n *node) newSlaveAddrs() *slaveAddrs {
 	s := &slaveAddrs{master: n.Addr(), addrs: map[int64]string{}, unlisted: map[int64]time.Time{}}
 	s.Kept = table.Keep(&table.File{
 		Path: filepath.Join(n.cfg.StoreDir, "config", "slaves.json"), FS: n.FS, Clock: n.Clock, Log: n.Log,
 		Dispensable: true, Holds: n.store.CheckMounted,
 	}, s.read, s.print)
-	if err := s.Load(); err != nil {
-		n.Log.Warn().Err(err).Msg("failed to read slaves.json; only the NameServers are queried for the addresses of slaves")
-	}
 	return s
 }
 
@@ -80,7 +85,10 @@ func (n *node) readSlaveAddrs() *slaveAddrs {
 func (n *node) editSlaveAddrs(edit func(*slaveAddrs)) error {
 	n.savedMu.Lock()
 	defer n.savedMu.Unlock()
-	saved := n.readSlaveAddrs()
+	saved := n.newSlaveAddrs()
+	if err := saved.Load(); err != nil {
+		return err
+	}
 	edit(saved)
 	saved.Changed()
 	return saved.Save()
