@@ -331,6 +331,8 @@ func (p *virtualPair) requireDeletedAfterRebuild(topic string) {
 	require.True(p.t, p.master.store.HasQueues(topic))
 	p.requireTopic(topic, protocol.TopicNotExist)
 	require.Contains(p.t, lastLine(&p.logs, "count as deleted"), `"topics":["`+topic+`"]`)
+	p.mustCall(protocol.UpdateAndCreateTopic, newTopicFields(topic, ""), "")
+	require.NotEmpty(p.t, p.mustCall(protocol.PullMessage, firstPullFields(topic), "").Body, "the remedy of that log line")
 }
 
 // deleteAheadOfSlave pauses the HA connection, and creates and deletes a topic. The slave then syncs its metadata.
