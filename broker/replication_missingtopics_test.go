@@ -220,6 +220,41 @@ func TestAPromotionRecreatesNoTopicThatWasDeletedJustAfterASync(t *testing.T) {
 	})
 }
 
+func TestAPromotionWaitsForTheTopicsOfABusySlave(t *testing.T) {
+	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+		p.noTombstones.Store(true)
+		p.requireCopiedTopics(func() {
+			p.rejected.Store(protocol.GetAllTopicConfig)
+			time.AfterFunc(5*time.Second, func() { p.rejected.Store(0) })
+			p.runMaster(outdated)
+		})
+	})
+}
+
+func TestAPromotionWaitsForTheDeletionOffsetsOfABusySlave(t *testing.T) {
+	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+		p.noTombstones.Store(true)
+		p.requireCopiedTopics(func() {
+			p.rejected.Store(protocol.ExchangeBrokerHAInfo)
+			time.AfterFunc(5*time.Second, func() { p.rejected.Store(0) })
+			p.runMaster(outdated)
+		})
+	})
+}
+
+func TestAPromotionRecreatesAllCopiedTopicsIfTheOtherSlaveStaysBusy(t *testing.T) {
+	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+		p.send("New", 2)
+		time.Sleep(2 * time.Minute)
+		require.NoError(p.t, p.master.stop())
+		p.rejected.Store(protocol.GetAllTopicConfig)
+		p.runMaster(outdated)
+		p.requireTopic("New", protocol.Success)
+		require.Len(p.t, p.master.records("New"), 2)
+		require.Contains(p.t, p.logs.String(), "failed to fetch another Broker's topics")
+	})
+}
+
 func TestAPromotionRecreatesANewTopicThatNeitherSlaveHas(t *testing.T) {
 	withSyncedPair(t, func(p *virtualPair) {
 		p.sendWithoutConfig("New")
@@ -358,6 +393,70 @@ func TestAPromotionRecreatesNoTopicThatWasDeletedBeforeTheSlaveGotItsMessages(t 
 			})
 		})
 	}
+}
+
+func TestAPromotionRecreatesNoDeletedTopicAfterAReconnectToABusyMaster(t *testing.T) {
+	forSmallAndLargeTables(t, func(p *virtualPair) {
+		p.deleteAheadOfSlave("Deleted")
+		p.syncFails.Store(true)
+		p.rejected.Store(protocol.GetBrokerRuntimeInfo)
+		p.gate.disconnect()
+		time.Sleep(8 * time.Second)
+		p.rejected.Store(0)
+		time.Sleep(syncTime)
+		require.True(p.t, p.slave.store.HasQueues("Deleted"))
+		p.promoteAfter(0)
+		p.requireTopic("Deleted", protocol.TopicNotExist)
+	})
+}
+
+// promoteBesideSlave stops the master, starts the stopped slave, and promotes the disk of another slave.
+func (p *virtualPair) promoteBesideSlave(disk *vfs.Mem) {
+	require.NoError(p.t, p.master.stop())
+	p.runSlave()
+	p.runMaster(disk)
+}
+
+func TestAPromotionRecreatesNoCopiedTopicWhoseDeletionOnlyThePromotedSlaveHasSynced(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		p.noTombstones.Store(true)
+		p.gate.close()
+		p.send("Deleted", 2)
+		time.Sleep(replication.SyncInterval)
+		ahead := p.masterDisk.Clone()                                    // has the messages and the configuration, like another slave
+		p.serve(p.master, protocol.DeleteTopicInBroker, "topic=Deleted") // times out, because the slave lags
+		time.Sleep(2 * replication.SyncInterval)
+		require.False(p.t, p.slave.store.HasQueues("Deleted"))
+		require.NoError(p.t, p.slave.stop())
+		p.gate.open()
+
+		lagging := p.slaveDisk
+		p.slaveDisk, p.change = ahead, func(c *Config) { c.BrokerIP2 = "slave" }
+		p.promoteBesideSlave(lagging)
+		require.True(p.t, p.master.store.HasQueues("Deleted"))
+		p.requireTopic("Deleted", protocol.TopicNotExist)
+	})
+}
+
+func TestAPromotionRecreatesACopiedTopicAtOffsetsThatTheMasterHasReused(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		older := p.masterDisk.Clone()
+		p.deleteAheadOfSlave("Lost")
+		require.NoError(p.t, p.slave.stop())
+		p.gate.open()
+		require.NoError(p.t, p.master.stop())
+		lagging := p.slaveDisk
+
+		p.master = p.run(older, func(*Config) {})
+		p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
+		p.runSlave()
+		p.send("New", 1)
+		p.send("T", 30)
+		time.Sleep(syncTime)
+		require.NoError(p.t, p.slave.stop())
+		p.promoteBesideSlave(lagging)
+		p.requireTopic("New", protocol.Success)
+	})
 }
 
 func TestAPromotionRecreatesNewTopicsAtOffsetsThatTheMasterHasReused(t *testing.T) {

@@ -203,7 +203,9 @@ func (r staticMaster) copyIfAhead(ctx context.Context, addr, registeredMaster st
 	if registeredMaster != "" && r.isRunning(ctx, registeredMaster) {
 		return fmt.Errorf("%s has replaced this master", registeredMaster)
 	}
-	r.adoptDeletionOffsets(ctx, addr)
+	if err := r.adoptDeletionOffsets(ctx, addr); err != nil {
+		return err
+	}
 	return r.replicateFrom(ctx, masterAddrs{addr: addr, haAddr: haAddr}, end)
 }
 

@@ -95,7 +95,7 @@ func (s *slave) open() {
 			err = s.announceMissingData(ctx, joinsLate)
 		}
 		if err == nil {
-			s.checkDeletionOffsets(ctx)
+			err = s.checkDeletionOffsets(ctx)
 		}
 		return start, err
 	}
