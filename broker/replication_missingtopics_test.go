@@ -410,6 +410,15 @@ func TestAPromotionRecreatesNoDeletedTopicAfterAReconnectToABusyMaster(t *testin
 	})
 }
 
+// mimicJava makes all Brokers respond without tombstones and metadata versions.
+func (p *virtualPair) mimicJava() {
+	require.NoError(p.t, p.slave.stop())
+	p.noTombstones.Store(true)
+	p.oldRelease.Store(true)
+	p.runSlave()
+	time.Sleep(syncTime)
+}
+
 // promoteBesideSlave stops the master, starts the stopped slave, and promotes the disk of another slave.
 func (p *virtualPair) promoteBesideSlave(disk *vfs.Mem) {
 	require.NoError(p.t, p.master.stop())
@@ -419,7 +428,7 @@ func (p *virtualPair) promoteBesideSlave(disk *vfs.Mem) {
 
 func TestAPromotionRecreatesNoCopiedTopicWhoseDeletionOnlyThePromotedSlaveHasSynced(t *testing.T) {
 	withSyncedPair(t, func(p *virtualPair) {
-		p.noTombstones.Store(true)
+		p.mimicJava()
 		p.gate.close()
 		p.send("Deleted", 2)
 		time.Sleep(replication.SyncInterval)
@@ -439,23 +448,50 @@ func TestAPromotionRecreatesNoCopiedTopicWhoseDeletionOnlyThePromotedSlaveHasSyn
 }
 
 func TestAPromotionRecreatesACopiedTopicAtOffsetsThatTheMasterHasReused(t *testing.T) {
-	withSyncedPair(t, func(p *virtualPair) {
-		older := p.masterDisk.Clone()
-		p.deleteAheadOfSlave("Lost")
-		require.NoError(p.t, p.slave.stop())
-		p.gate.open()
-		require.NoError(p.t, p.master.stop())
-		lagging := p.slaveDisk
+	for _, master := range []struct {
+		name       string
+		isJava     bool
+		laterSends int
+	}{
+		{name: "rocketd", laterSends: 1},
+		{name: "Java, with more messages than it has lost", isJava: true, laterSends: 30},
+	} {
+		t.Run(master.name, func(t *testing.T) {
+			withSyncedPair(t, func(p *virtualPair) {
+				if master.isJava {
+					p.mimicJava()
+				}
+				older := p.masterDisk.Clone()
+				p.deleteAheadOfSlave("Lost")
+				require.NoError(p.t, p.slave.stop())
+				p.gate.open()
+				require.NoError(p.t, p.master.stop())
+				lagging := p.slaveDisk
 
-		p.master = p.run(older, func(*Config) {})
-		p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
-		p.runSlave()
-		p.send("New", 1)
-		p.send("T", 30)
+				p.master = p.run(older, func(*Config) {})
+				p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
+				p.runSlave()
+				p.send("New", 1)
+				p.send("T", master.laterSends)
+				time.Sleep(syncTime)
+				require.NoError(p.t, p.slave.stop())
+				p.oldRelease.Store(false) // both slaves run this release
+				p.promoteBesideSlave(lagging)
+				p.requireTopic("New", protocol.Success)
+			})
+		})
+	}
+}
+
+func TestALaggingSlaveReplicatesFromAMasterThatKeepsRejectingItsMaxOffset(t *testing.T) {
+	withSyncedPair(t, func(p *virtualPair) {
+		p.deleteAheadOfSlave("Deleted")
+		p.send("T", 1)
+		p.rejected.Store(protocol.GetBrokerRuntimeInfo)
+		p.gate.disconnect()
 		time.Sleep(syncTime)
-		require.NoError(p.t, p.slave.stop())
-		p.promoteBesideSlave(lagging)
-		p.requireTopic("New", protocol.Success)
+		require.Len(p.t, p.slave.records("T"), 2)
+		require.Equal(p.t, 1, strings.Count(p.logs.String(), "failed to fetch another Broker's topics"))
 	})
 }
 

@@ -26,6 +26,8 @@ type deletionOffsets struct {
 	Topics  map[string]int64 `json:"topics,omitempty"` // these replace Default; immutable
 	// Incomplete means that Default may be too low, because messages have come from a Broker without deletionOffsets.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// NoTombstones means that the last sync was with a master that may report no deletions, such as Java.
+	NoTombstones bool `json:"noTombstones,omitempty"`
 	// StoppedAt is a slave's max offset from its shutdown until its next HA connection. A longer commit log makes the offsets outdated.
 	StoppedAt *int64 `json:"stoppedAt,omitempty"`
 }
@@ -49,6 +51,8 @@ type deletionTracker struct {
 	connection int64     // counts a slave's HA connections
 	recordedAt time.Time // when a sync was last recorded during this connection
 	mark       string    // the version of the topic table at that time
+
+	failingSince time.Time // see shouldRetryPeerTopics
 }
 
 // loadDeletionOffsets must run while the consumer offsets still show whether this Broker has last run as a slave. It reports
@@ -77,7 +81,7 @@ func (n *node) completeByAge(offsets deletionOffsets) deletionOffsets {
 			oldestNew = min(oldestNew, topic.lastOffset)
 		}
 	}
-	return deletionOffsets{Default: max(offsets.Default, oldestNew), Topics: offsets.Topics}
+	return deletionOffsets{Default: max(offsets.Default, oldestNew), Topics: offsets.Topics, NoTombstones: offsets.NoTombstones}
 }
 
 // deletionOffsets returns the complete offsets.
@@ -141,15 +145,15 @@ func (s *slave) beginTopicSync(ctx context.Context) (topicSync, error) {
 }
 
 // recordTopicSync saves the result of a sync if the topics have changed, and otherwise at most once per SyncInterval.
-func (s *slave) recordTopicSync(began topicSync) {
+func (s *slave) recordTopicSync(began topicSync, noTombstones bool) {
 	t, mark := &s.deletions, s.Topics.Mark()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if began.connection != t.connection || (mark == t.mark && s.Clock.Since(t.recordedAt) < SyncInterval) {
 		return
 	}
-	if t.unsaved || len(t.offsets.Topics) > 0 || began.masterEnd > t.offsets.Default {
-		s.saveDeletionOffsets(deletionOffsets{Default: max(began.masterEnd, t.offsets.Default)})
+	if t.unsaved || len(t.offsets.Topics) > 0 || began.masterEnd > t.offsets.Default || noTombstones != t.offsets.NoTombstones {
+		s.saveDeletionOffsets(deletionOffsets{Default: max(began.masterEnd, t.offsets.Default), NoTombstones: noTombstones})
 	}
 	t.mark, t.recordedAt = mark, s.Clock.Now()
 }

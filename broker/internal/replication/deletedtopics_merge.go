@@ -5,14 +5,13 @@
 package replication
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
 	"time"
 
-	"rocketd/broker/ha"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
@@ -21,7 +20,7 @@ import (
 
 const (
 	deletionOffsetsField  = "deletionOffsets" // of EXCHANGE_BROKER_HA_INFO; requests a slave's deletionOffsets
-	peerTopicsRetryPeriod = 10 * time.Second  // after this, messages are copied without the peerTopics
+	peerTopicsRetryPeriod = 10 * time.Second  // this long after the first failure, messages are copied anyway
 )
 
 // peerTopics is what another Broker knows about deleted topics. The zero value makes no topic count as deleted.
@@ -45,26 +44,33 @@ func (s *slave) checkDeletionOffsets(ctx context.Context) error {
 	if highest <= s.maxOffset() {
 		return nil
 	}
-	master, err := s.fetchPeerTopics(ctx, s.masterAddr(), s.fetchMasterDeletionOffsets)
-	if err != nil {
-		return err
-	}
+	addr := s.masterAddr()
+	master, err := s.fetchPeerTopics(ctx, addr, s.fetchMasterDeletionOffsets)
 	merged := s.mergeDeletionOffsets(master, s.maxOffset())
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if ctx.Err() != nil || s.shouldRetryPeerTopics(addr, err, &t.failingSince) {
+		return cmp.Or(ctx.Err(), awayUnlessRejected(err)) // the next attempt verifies the master again
+	}
 	s.saveDeletionOffsets(merged)
 	return nil
 }
 
-// adoptDeletionOffsets runs before a master copies from a slave, which may be down when a killed start is repeated.
+// adoptDeletionOffsets saves the offsets before a master copies from a slave, because that may be down when a killed start is
+// repeated. It fails only if ctx is done.
 func (r staticMaster) adoptDeletionOffsets(ctx context.Context, addr string) error {
+	var failingSince time.Time
 	source, err := r.fetchPeerTopics(ctx, addr, r.fetchSlaveDeletionOffsets)
-	if err != nil {
-		return err
+	for ctx.Err() == nil && r.shouldRetryPeerTopics(addr, err, &failingSince) {
+		run.Sleep(ctx, r.Clock, recoveryRetryInterval)
+		source, err = r.fetchPeerTopics(ctx, addr, r.fetchSlaveDeletionOffsets)
 	}
-	limit := int64(math.MaxInt64) // a lagging slave may have synced a deletion that the other one has not
-	if source.offsets.Default > r.deletionOffsets().highest() {
-		limit = r.maxOffset() // the other one has synced later, possibly after the old master had lost and reused offsets
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	limit := r.maxOffset() // the old master may have lost messages and reused their offsets
+	if own := r.deletionOffsets(); own.NoTombstones && own.highest() >= source.offsets.Default {
+		limit = math.MaxInt64 // only these offsets record a deletion that the other slave has not synced
 	}
 	r.saveDeletionOffsets(r.mergeDeletionOffsets(source, limit))
 	return nil
@@ -90,30 +96,29 @@ func (n *node) fetchSlaveDeletionOffsets(ctx context.Context, addr string) (dele
 	return offsets, err
 }
 
-// fetchPeerTopics fails only if the Broker at addr is unreachable. If that Broker keeps failing these requests, the result is
-// partial or empty, because copying its messages is more important.
+// shouldRetryPeerTopics reports whether a caller should repeat fetchPeerTopics after err, or copy the messages with its result.
+// failingSince is the time of the first failure in a row; it belongs to the caller.
+func (n *node) shouldRetryPeerTopics(addr string, err error, failingSince *time.Time) bool {
+	if err != nil && failingSince.IsZero() {
+		*failingSince = n.Clock.Now()
+	}
+	isFinal := rpc.Rejected(err) && !isTransient(err)
+	if err != nil && !isFinal && n.Clock.Since(*failingSince) < peerTopicsRetryPeriod {
+		return true
+	}
+	*failingSince = time.Time{}
+	if err != nil {
+		n.Log.Warn().Err(err).Str("broker", addr).
+			Msg("failed to fetch another Broker's topics or deletion offsets; its messages are copied anyway, and a promotion may recreate deleted topics")
+	}
+	return false
+}
+
+// fetchPeerTopics returns a usable result even with an error.
 func (n *node) fetchPeerTopics(ctx context.Context, addr string, fetchOffsets deletionOffsetsFetcher) (peerTopics, error) {
 	if addr == "" { // with haMasterAddress it may be unknown
 		return peerTopics{}, nil
 	}
-	for began := n.Clock.Now(); ; run.Sleep(ctx, n.Clock, recoveryRetryInterval) {
-		peer, err := n.fetchPeerTopicsOnce(ctx, addr, fetchOffsets)
-		if err == nil {
-			return peer, nil
-		}
-		if _, _, probeErr := n.fetchLogRange(ctx, addr); errors.Is(probeErr, ha.ErrAway) {
-			return peerTopics{}, probeErr
-		}
-		if isFinal := rpc.Rejected(err) && !isTransient(err); isFinal || n.Clock.Since(began) >= peerTopicsRetryPeriod {
-			n.Log.Warn().Err(err).Str("broker", addr).
-				Msg("failed to fetch another Broker's topics; its messages are copied anyway, and a promotion may recreate deleted topics")
-			return peer, nil
-		}
-	}
-}
-
-// fetchPeerTopicsOnce returns a usable result even with an error.
-func (n *node) fetchPeerTopicsOnce(ctx context.Context, addr string, fetchOffsets deletionOffsetsFetcher) (peerTopics, error) {
 	offsets, offsetsErr := fetchOffsets(ctx, addr)
 	var peer peerTopics
 	if err := n.callJSON(ctx, addr, tableRequest(protocol.GetAllTopicConfig), &peer.table); err != nil {
@@ -128,7 +133,12 @@ func (n *node) fetchPeerTopicsOnce(ctx context.Context, addr string, fetchOffset
 // mergeDeletionOffsets returns the offsets for a commit log that is continued from peer. This Broker's own offsets hold up to limit.
 func (n *node) mergeDeletionOffsets(peer peerTopics, limit int64) deletionOffsets {
 	own, theirs, topics := n.deletionOffsets(), peer.offsets, peer.table
-	merged := deletionOffsets{Default: max(min(own.Default, limit), theirs.Default), Topics: map[string]int64{}, Incomplete: theirs.Incomplete}
+	merged := deletionOffsets{
+		Default:      max(min(own.Default, limit), theirs.Default),
+		Topics:       map[string]int64{},
+		Incomplete:   theirs.Incomplete,
+		NoTombstones: own.NoTombstones,
+	}
 	names := slices.Collect(maps.Keys(n.missingTopics()))
 	names = slices.AppendSeq(names, maps.Keys(own.Topics))
 	names = slices.AppendSeq(names, maps.Keys(theirs.Topics))

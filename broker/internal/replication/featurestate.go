@@ -125,7 +125,7 @@ func (s *slave) prepareLateJoin(ctx context.Context) error {
 	return err
 }
 
-// announceMissingData runs last before an HA connection. A static master counts a slave as in sync until it reports a version.
+// announceMissingData runs before an HA connection. A static master counts a slave as in sync until it reports a version.
 func (s *slave) announceMissingData(ctx context.Context, joinsLate bool) error {
 	if s.epoch != nil || s.masterAddr() == "" || !s.mayLackState(joinsLate) {
 		return nil

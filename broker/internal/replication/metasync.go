@@ -261,7 +261,7 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 		steps = append(steps, func() error {
 			err := s.syncTable(ctx, t, master.Tables[t.code], state)
 			if _, synced := state.synced[t.code]; synced && t.code == protocol.GetAllTopicConfig {
-				s.recordTopicSync(began) // before the next request, which may fail
+				s.recordTopicSync(began, master.Change == 0) // before the next request, which may fail
 			}
 			return err
 		})
