@@ -210,10 +210,11 @@ func TestALatePromotionThatCopiesFromAJavaSlaveRecreatesItsOwnNewTopic(t *testin
 
 func TestAPromotionRecreatesNoTopicThatWasDeletedJustAfterASync(t *testing.T) {
 	forSmallAndLargeTables(t, func(p *virtualPair) {
+		const pause = replication.SyncInterval / 10 // longer than a sync, which must not overlap the deletion
 		p.send("Deleted", 1)
-		time.Sleep(time.Millisecond)
+		time.Sleep(pause)
 		p.send("Deleted", 1)
-		time.Sleep(time.Millisecond)
+		time.Sleep(pause)
 		p.mustCall(protocol.DeleteTopicInBroker, "topic=Deleted", "")
 		p.promoteAfter(0)
 		p.requireTopic("Deleted", protocol.TopicNotExist)
@@ -449,16 +450,17 @@ func TestAPromotionRecreatesNoCopiedTopicWhoseDeletionOnlyThePromotedSlaveHasSyn
 
 func TestAPromotionRecreatesACopiedTopicAtOffsetsThatTheMasterHasReused(t *testing.T) {
 	for _, master := range []struct {
-		name       string
-		isJava     bool
-		laterSends int
+		name            string
+		wasJava, isJava bool // before and after the loss
+		laterSends      int
 	}{
 		{name: "rocketd", laterSends: 1},
-		{name: "Java, with more messages than it has lost", isJava: true, laterSends: 30},
+		{name: "a successor of Java", wasJava: true, laterSends: 1},
+		{name: "Java, with more messages than it has lost", wasJava: true, isJava: true, laterSends: 30},
 	} {
 		t.Run(master.name, func(t *testing.T) {
 			withSyncedPair(t, func(p *virtualPair) {
-				if master.isJava {
+				if master.wasJava {
 					p.mimicJava()
 				}
 				older := p.masterDisk.Clone()
@@ -468,6 +470,7 @@ func TestAPromotionRecreatesACopiedTopicAtOffsetsThatTheMasterHasReused(t *testi
 				require.NoError(p.t, p.master.stop())
 				lagging := p.slaveDisk
 
+				p.oldRelease.Store(master.isJava)
 				p.master = p.run(older, func(*Config) {})
 				p.slaveDisk, p.change = vfs.NewMem(), func(c *Config) { c.BrokerIP2 = "slave" }
 				p.runSlave()

@@ -67,6 +67,7 @@ func (n *node) loadDeletionOffsets(saved *deletionOffsets) (current bool) {
 		offsets = n.completeByAge(offsets)
 	}
 	if !current {
+		offsets.NoTombstones = false
 		maps.DeleteFunc(offsets.Topics, func(_ string, offset int64) bool { return offset < offsets.Default })
 	}
 	n.deletions.offsets = offsets

@@ -50,7 +50,7 @@ func (s *slave) checkDeletionOffsets(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if ctx.Err() != nil || s.shouldRetryPeerTopics(addr, err, &t.failingSince) {
-		return cmp.Or(ctx.Err(), awayUnlessRejected(err)) // the next attempt verifies the master again
+		return cmp.Or(ctx.Err(), err) // the next attempt verifies the master again
 	}
 	s.saveDeletionOffsets(merged)
 	return nil
@@ -69,7 +69,10 @@ func (r staticMaster) adoptDeletionOffsets(ctx context.Context, addr string) err
 		return ctx.Err()
 	}
 	limit := r.maxOffset() // the old master may have lost messages and reused their offsets
-	if own := r.deletionOffsets(); own.NoTombstones && own.highest() >= source.offsets.Default {
+	own, theirs := r.deletionOffsets(), source.offsets
+	// A slave whose master has tombstones has followed a successor of the Java master.
+	syncedLater := theirs.Default > own.highest() || (err == nil && !theirs.Incomplete && !theirs.NoTombstones)
+	if own.NoTombstones && !syncedLater {
 		limit = math.MaxInt64 // only these offsets record a deletion that the other slave has not synced
 	}
 	r.saveDeletionOffsets(r.mergeDeletionOffsets(source, limit))
