@@ -221,26 +221,19 @@ func TestAPromotionRecreatesNoTopicThatWasDeletedJustAfterASync(t *testing.T) {
 	})
 }
 
-func TestAPromotionWaitsForTheTopicsOfABusySlave(t *testing.T) {
-	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
-		p.noTombstones.Store(true)
-		p.requireCopiedTopics(func() {
-			p.rejected.Store(protocol.GetAllTopicConfig)
-			time.AfterFunc(5*time.Second, func() { p.rejected.Store(0) })
-			p.runMaster(outdated)
+func TestAPromotionWaitsForABusySlave(t *testing.T) {
+	for name, code := range map[string]int32{"topics": protocol.GetAllTopicConfig, "deletion offsets": protocol.ExchangeBrokerHAInfo} {
+		t.Run(name, func(t *testing.T) {
+			withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
+				p.noTombstones.Store(true)
+				p.requireCopiedTopics(func() {
+					p.rejected.Store(code)
+					time.AfterFunc(5*time.Second, func() { p.rejected.Store(0) })
+					p.runMaster(outdated)
+				})
+			})
 		})
-	})
-}
-
-func TestAPromotionWaitsForTheDeletionOffsetsOfABusySlave(t *testing.T) {
-	withOutdatedSlave(t, func(p *virtualPair, outdated *vfs.Mem) {
-		p.noTombstones.Store(true)
-		p.requireCopiedTopics(func() {
-			p.rejected.Store(protocol.ExchangeBrokerHAInfo)
-			time.AfterFunc(5*time.Second, func() { p.rejected.Store(0) })
-			p.runMaster(outdated)
-		})
-	})
+	}
 }
 
 func TestAPromotionRecreatesAllCopiedTopicsIfTheOtherSlaveStaysBusy(t *testing.T) {
