@@ -18,20 +18,27 @@ type AutoSwitchSlave struct {
 	// OnChunk runs for each chunk and heartbeat before its data is appended. epoch is zero if the chunk's label is not
 	// valid: Java labels the last chunk of an epoch with the next epoch.
 	OnChunk func(epoch Epoch, confirmOffset int64)
+	// Replaced reports whether another Broker has been elected master. It may be nil.
+	Replaced func() bool
 }
 
-// greetJavaMaster exchanges the handshakes.
+// greetJavaMaster identifies this slave and validates the master's epochs.
 func (s *Slave) greetJavaMaster(ctx context.Context, c *masterConn) error {
 	a := c.autoSwitch
-	if _, err := c.conn.Write(switchHandshake{brokerID: a.BrokerID, fromLastFile: a.FromLastFile, learner: a.Learner}.bytes()); err != nil {
-		return fmt.Errorf("%w: %w", ErrAway, err)
-	}
-	epochs, maxOffset, err := readEpochsFrame(c.in)
+	epochs, maxOffset, err := c.exchangeHandshakes(switchHandshake{brokerID: a.BrokerID, fromLastFile: a.FromLastFile, learner: a.Learner})
 	if err != nil {
 		return err
 	}
+	s.lastReadMs.Store(s.Clock.Now().UnixMilli())
 	s.NoteMasterEnd(maxOffset)
 	return a.Accept(ctx, epochs)
+}
+
+func (c *masterConn) exchangeHandshakes(own switchHandshake) (epochs []Epoch, maxOffset int64, err error) {
+	if _, err := c.conn.Write(own.bytes()); err != nil {
+		return nil, 0, fmt.Errorf("%w: %w", ErrAway, err)
+	}
+	return readEpochsFrame(c.in)
 }
 
 // readSwitchHead reads a chunk's header. The master decides where an empty commit log starts.

@@ -77,7 +77,7 @@ type Slave struct {
 	SlaveDeps
 	conn       atomic.Pointer[string] // the master's address while connected
 	local      atomic.Pointer[string] // the local address of the last connection
-	lastReadMs atomic.Int64           // Unix ms of the last chunk or heartbeat
+	lastReadMs atomic.Int64           // Unix ms of the last frame from the master
 	masterEnd  atomic.Int64           // the master's max offset, as last reported outside the HA connection
 	speed      flowMonitor
 	reconnect  notify.Signal // signaled when the master is known to be up
@@ -196,8 +196,11 @@ func (s *Slave) replicate(ctx context.Context) (received bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrAway, err)
 	}
-	defer func() { _ = conn.Close() }()                         // unsent reports do not matter
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts Read
+	if s.AutoSwitch != nil {
+		defer s.leaveOnDone(ctx, conn)()
+	} else {
+		defer closeOnDone(ctx, conn)()
+	}
 	var timedOut atomic.Bool
 	idleTimer := s.Clock.AfterFunc(s.idleTimeout(), func() {
 		timedOut.Store(true)
@@ -239,6 +242,15 @@ func (s *Slave) replicate(ctx context.Context) (received bool, err error) {
 			s.setConnected(c, master, c.next-int64(n))
 		}
 		s.speed.add(s.Clock.Now(), n, s.Settings())
+	}
+}
+
+// closeOnDone closes conn when ctx ends, which interrupts Read. The returned function closes it at once.
+func closeOnDone(ctx context.Context, conn net.Conn) (closeConn func()) {
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	return func() {
+		stop()
+		_ = conn.Close() // unsent reports do not matter
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,6 +58,7 @@ type group struct {
 	controllers *target.Controllers
 	client      *remoting.Client
 	started     time.Time
+	loadPause   sync.RWMutex // locked while the load must not send
 }
 
 // replica is a store and an address, which either kind of Broker can use.
@@ -89,10 +91,14 @@ func requireFull(t *testing.T) {
 }
 
 func newGroup(t *testing.T, controller target.Kind) *group {
+	return newGroupWith(t, controller, nil)
+}
+
+func newGroupWith(t *testing.T, controller target.Kind, controllerKeys map[string]string) *group {
 	g := &group{t: t, started: time.Now(), cluster: target.New(t, target.Binary, target.Options{Broker: map[string]string{"brokerName": "unused"}})}
 	require.NoError(t, g.cluster.Broker.Stop())
 	var err error
-	g.controllers, err = target.StartControllers(controller, g.cluster.Home, 1, nil)
+	g.controllers, err = target.StartControllers(controller, g.cluster.Home, 1, controllerKeys)
 	require.NoError(t, err)
 	g.client = remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
 	t.Cleanup(func() { assert.NoError(t, errors.Join(g.client.Close(), g.controllers.Close())) })
@@ -230,6 +236,8 @@ func (g *group) startLoad() *target.Load {
 	var master atomic.Pointer[string]
 	load := target.StartLoad(2, func(body []byte) error {
 		time.Sleep(20 * time.Millisecond) // limits the rate
+		g.loadPause.RLock()
+		defer g.loadPause.RUnlock()
 		addr := master.Load()
 		if addr == nil {
 			route, err := g.cluster.Route(topic)
@@ -247,6 +255,13 @@ func (g *group) startLoad() *target.Load {
 	})
 	g.t.Cleanup(func() { load.End() })
 	return load
+}
+
+// withoutLoad runs step while no send of the load is in progress.
+func (g *group) withoutLoad(step func()) {
+	g.loadPause.Lock()
+	defer g.loadPause.Unlock()
+	step()
 }
 
 // awaitLoad waits until clients have found the master and it has acknowledged more messages.

@@ -72,8 +72,11 @@ func TestMigrationAndRollback(t *testing.T) {
 	expect(b, a)
 
 	// The store of b goes rocketd, Java, rocketd, and its lineage.json is outdated by then.
-	g.elect(a)
-	expect(a, b)
+	g.withoutLoad(func() { // between two Java 5.5.1 Brokers, an election loses acknowledged messages
+		g.elect(a)
+		g.awaitRoles(a, b)
+	})
+	g.awaitLoad(load)
 	identity, err := os.ReadFile(g.storeFile(b, "brokerIdentity"))
 	require.NoError(t, err)
 	require.NoError(t, b.Kill())

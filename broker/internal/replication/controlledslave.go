@@ -40,6 +40,7 @@ type controlledSlave struct {
 func (c *ControllerMode) follow(s *slave, d *ha.SlaveDeps) {
 	s.followElected(d, "")
 	follower := &controlledSlave{slave: s, controller: c}
+	s.finishLog = follower.copyTail
 	d.Master, d.Begin, d.Settle = follower.haAddr, follower.connect, follower.flushAndRecordEpochs
 	if c.config.Learner {
 		d.Greeting.Log = election.LearnerLog
@@ -108,13 +109,10 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 	c.client.AutoSwitch = &ha.AutoSwitchSlave{
 		BrokerID: c.epoch.self.Broker, FromLastFile: c.controller.config.SyncFromLastFile, Learner: c.controller.config.Learner,
 		Accept: func(ctx context.Context, received []ha.Epoch) error {
-			var epochs election.Epochs
-			for _, e := range received {
-				epochs = append(epochs, election.EpochEntry{Reign: e.Number, PhyOffset: e.StartOffset})
-			}
-			_, err := c.accept(ctx, epochs)
+			_, err := c.accept(ctx, fromJavaEpochs(received))
 			return err
 		},
+		Replaced: func() bool { return c.successor() != 0 },
 		OnChunk: func(label ha.Epoch, confirmOffset int64) {
 			epoch := election.EpochEntry{Reign: label.Number, PhyOffset: label.StartOffset}
 			c.controller.confirmOffset.Store(max(confirmOffset, 0))
@@ -124,6 +122,13 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 		},
 	}
 	return err
+}
+
+func fromJavaEpochs(received []ha.Epoch) (epochs election.Epochs) {
+	for _, e := range received {
+		epochs = append(epochs, election.EpochEntry{Reign: e.Number, PhyOffset: e.StartOffset})
+	}
+	return epochs
 }
 
 // prepareOwnMaster fetches a rocketd master's epochs, which its handshake does not contain.
@@ -152,21 +157,11 @@ func (c *controlledSlave) prepareOwnMaster(ctx context.Context) (start int64, er
 // accept checks that the commit log continues in the master's. If it has to be truncated first, the Broker restarts,
 // because consumer offsets and timers are only repaired at startup.
 func (c *controlledSlave) accept(ctx context.Context, epochs election.Epochs) (start int64, err error) {
-	if err := epochs.Validate(); err != nil {
-		return 0, fmt.Errorf("the master's epochs are invalid: %w", err)
+	if err := c.adoptEpochs(epochs); err != nil {
+		return 0, err
 	}
-	own, current := c.controller.epochs(), c.epoch.state.Reign
-	switch {
-	case len(epochs) == 0:
-		return 0, errNotMasterYet
-	case max(own.Last(), epochs.Last()) > current:
-		return 0, fmt.Errorf("the controller reports epoch %d, but this Broker has seen epoch %d and the master epoch %d", current, own.Last(), epochs.Last())
-	}
-	c.masterEpochs = epochs
-	start, mismatch := c.checkCommitLog(ctx, c.masterAddr(), c.client.NoteMasterEnd)
-	if mismatch == nil && len(own) > 0 {
-		mismatch = c.checkTail(ctx, own)
-	}
+	own := c.controller.epochs()
+	start, mismatch := c.compareLogs(ctx)
 	if len(own) == 0 || !errors.Is(mismatch, errDiverged) && !errors.Is(mismatch, errMasterBehind) {
 		return start, mismatch
 	}
@@ -191,6 +186,31 @@ func (c *controlledSlave) accept(ctx context.Context, epochs election.Epochs) (s
 	c.epoch.fail(ErrEpochOver)
 	<-ctx.Done()
 	return 0, ErrEpochOver
+}
+
+// adoptEpochs validates the master's epochs and stores them in masterEpochs.
+func (c *controlledSlave) adoptEpochs(epochs election.Epochs) error {
+	if err := epochs.Validate(); err != nil {
+		return fmt.Errorf("the master's epochs are invalid: %w", err)
+	}
+	own, current := c.controller.epochs(), c.epoch.state.Reign
+	switch {
+	case len(epochs) == 0:
+		return errNotMasterYet
+	case max(own.Last(), epochs.Last()) > current:
+		return fmt.Errorf("the controller reports epoch %d, but this Broker has seen epoch %d and the master epoch %d", current, own.Last(), epochs.Last())
+	}
+	c.masterEpochs = epochs
+	return nil
+}
+
+// compareLogs fails unless the master's commit log continues this one.
+func (c *controlledSlave) compareLogs(ctx context.Context) (start int64, err error) {
+	start, err = c.checkCommitLog(ctx, c.masterAddr(), c.client.NoteMasterEnd)
+	if own := c.controller.epochs(); err == nil && len(own) > 0 {
+		err = c.checkTail(ctx, own)
+	}
+	return start, err
 }
 
 // checkTail compares every record from where the epochs of the two commit logs differ. An equal last record does not

@@ -26,6 +26,8 @@ type slave struct {
 	staticRole
 	client *ha.Slave                   // the HA client, which replicates the commit log
 	master atomic.Pointer[masterAddrs] // the master's addresses; nil until they are known
+	// finishLog runs after the HA client has stopped, while the store is still open. It may be nil.
+	finishLog func(ctx context.Context)
 
 	haConn      atomic.Pointer[net.Conn] // the HA connection; nil from the start of the next attempt
 	checkedAddr atomic.Pointer[string]   // the static master's address for requests when haConn was opened
@@ -131,6 +133,9 @@ func (s *slave) start(g *run.Group, stages Stages) {
 			g.Go(0, "group", s.watchMembers)
 		}
 		err := g.Wait()
+		if s.finishLog != nil {
+			s.finishLog(context.WithoutCancel(ctx))
+		}
 		s.applyFinalProgress()
 		if s.epoch == nil || !s.epoch.deposed.Load() { // after an election, this process restarts the Broker
 			s.recordStop()
