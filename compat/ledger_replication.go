@@ -40,8 +40,8 @@ var replicationLedger = []Entry{
 	{"ha-controller-truncation", "replication", Deliberate, "In controller mode a slave finds the offset at which to truncate by comparing records with its master, and saves the truncated part to a file. Apache RocketMQ compares only epochs, and does not record an epoch that follows an empty one.", "Two masters can then write different messages under one epoch, and the replicas would diverge unnoticed.", nil},
 	{"ha-controller-java-slave", "replication", Deliberate, "In controller mode a master repeats changes of topics, consumer groups and request modes on its Java slaves. A fetch that a Java slave has in progress can undo the change there until its next fetch. A Java slave still acknowledges messages before it has flushed them, and fetches consumer offsets and delivery progress only every 3 to 12 s.", "A failover to a Java slave must not lose the topics and groups of the last seconds.", nil},
 	{"ha-controller-replaced-master", "replication", Deliberate,
-		"When an election replaces a Java master that still responds, a rocketd slave stays in that master's SyncStateSet, so that its sends " +
-			"time out. The elected slave first copies the rest of its commit log. Each step can delay the failover by 3 s " +
+		"When an election replaces a Java master, a rocketd slave stays in that master's SyncStateSet, so that its sends time out with " +
+			"allAckInSyncStateSet=true. The elected slave first copies the rest of its commit log. Each step can delay the failover by 3 s " +
 			"(docs/format/election.md). A Java slave just disconnects.",
 		"Apache RocketMQ 5.5.1 acknowledges messages without a slave that has disconnected, and truncates them after its demotion.", nil},
 	{"ha-controller-epoch-file", "replication", Deliberate, "A Broker in controller mode does not start if epochFileCheckpoint is damaged and has no valid backup. Apache RocketMQ may start without epochs.", "Without epochs a slave keeps messages that its master does not have.", nil},

@@ -10,6 +10,7 @@ package ha
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,8 +19,11 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// replacedTimeout limits each of the two exchanges with a replaced master, because they delay the failover.
-const replacedTimeout = 3 * time.Second
+// These timeouts limit each of the two exchanges with a replaced master, because they delay the failover.
+const (
+	replacedTimeout = 3 * time.Second
+	silentTimeout   = 500 * time.Millisecond // for a master whose last heartbeat is overdue, and that is probably down
+)
 
 // anonymous is the handshake of a connection that belongs to no member of the SyncStateSet and never joins it.
 var anonymous = switchHandshake{brokerID: -1, learner: true}
@@ -42,12 +46,12 @@ func (s *Slave) leaveOnDone(ctx context.Context, conn net.Conn) (closeConn func(
 	}
 }
 
-// stayInSyncStateSet detaches this slave's id from the connection with a second handshake. The master then keeps waiting
-// for this slave, and its sends time out. Errors mean that the master has closed the connection; CopyTail covers that.
+// stayInSyncStateSet detaches this slave's id from the connection with a second handshake. With allAckInSyncStateSet the
+// master then keeps waiting for this slave, and its sends time out. Nothing can be done if the connection is closed already.
 func (s *Slave) stayInSyncStateSet(conn net.Conn) {
-	defer s.Clock.AfterFunc(replacedTimeout, func() { _ = conn.Close() }).Stop()
+	defer s.Clock.AfterFunc(s.exchangeTimeout(), func() { _ = conn.Close() }).Stop()
 	_ = conn.SetDeadline(time.Time{})
-	if _, err := conn.Write(anonymous.bytes()); err != nil || !s.heardRecently() {
+	if _, err := conn.Write(anonymous.bytes()); err != nil {
 		return
 	}
 	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
@@ -55,26 +59,40 @@ func (s *Slave) stayInSyncStateSet(conn net.Conn) {
 	}
 }
 
-// heardRecently reports whether the master has not missed a heartbeat. A failover does not wait for a silent master.
-func (s *Slave) heardRecently() bool {
-	return s.Clock.Since(time.UnixMilli(s.lastReadMs.Load())) < s.Settings().heartbeat(false)*3/2
+func (s *Slave) exchangeTimeout() time.Duration {
+	if s.Clock.Since(time.UnixMilli(s.lastReadMs.Load())) > s.Settings().heartbeat(false)*3/2 {
+		return silentTimeout
+	}
+	return replacedTimeout
 }
 
 // CopyTail appends the rest of a replaced Java master's commit log. That master acknowledges the sends that wait for its
 // slaves when it becomes a slave itself. accept must verify that its commit log continues this one. CopyTail may be
-// called only after Run has returned, and does nothing for a rocketd master or a silent one.
+// called only after Run has returned, and does nothing for a rocketd master.
 func (s *Slave) CopyTail(ctx context.Context, accept func(ctx context.Context, epochs []Epoch) error) error {
-	if s.AutoSwitch == nil || !s.heardRecently() {
+	if s.AutoSwitch == nil {
 		return nil
 	}
-	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, replacedTimeout)
+	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, s.exchangeTimeout())
 	defer cancel()
-	conn, err := s.Dial(ctx, "tcp", s.Master())
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrAway, err)
+	for {
+		conn, err := s.Dial(ctx, "tcp", s.Master())
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrAway, err)
+		}
+		if err = s.copyTailFrom(ctx, conn, accept); !errors.Is(err, ErrAway) {
+			return err
+		}
+		select { // the master's demotion closes this connection too
+		case <-ctx.Done():
+			return err
+		case <-s.Clock.After(electedBackoff):
+		}
 	}
-	defer closeOnDone(ctx, conn)()
+}
 
+func (s *Slave) copyTailFrom(ctx context.Context, conn net.Conn, accept func(ctx context.Context, epochs []Epoch) error) error {
+	defer closeOnDone(ctx, conn)()
 	c := &masterConn{log: s.Log, conn: conn, in: bufio.NewReaderSize(conn, writeBytes), autoSwitch: s.AutoSwitch}
 	epochs, end, err := c.exchangeHandshakes(anonymous)
 	if err != nil || end <= s.Log.Marks().Appended {

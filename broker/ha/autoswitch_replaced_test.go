@@ -99,13 +99,27 @@ func TestAStoppingSlaveLeavesTheSyncStateSetOfAJavaMaster(t *testing.T) {
 	require.NoError(t, <-f.stopped)
 }
 
-func TestAFailoverDoesNotWaitForASilentJavaMaster(t *testing.T) {
+func TestASilentJavaMasterHardlyDelaysAFailover(t *testing.T) {
 	f := followJava(t, true)
 	f.clock.Advance(9 * time.Second)
 	f.stop()
-	require.NoError(t, <-f.stopped)
 	f.master.expectLast(anonymousHandshake)
-	require.NoError(t, f.CopyTail(t.Context(), nil))
+	f.clock.Advance(silentTimeout)
+	require.NoError(t, <-f.stopped)
+
+	copied := make(chan error, 1)
+	go func() { copied <- f.CopyTail(t.Context(), nil) }()
+	f.acceptConn().expect(anonymousHandshake)
+	f.clock.Advance(silentTimeout)
+	require.ErrorIs(t, <-copied, ErrAway)
+}
+
+func TestAKilledJavaMasterDoesNotDelayAFailover(t *testing.T) {
+	f := followJava(t, true)
+	require.NoError(t, errors.Join(f.listener.Close(), f.master.conn.Close()))
+	f.stop()
+	require.NoError(t, <-f.stopped)
+	require.ErrorIs(t, f.CopyTail(t.Context(), nil), ErrAway)
 }
 
 func TestCopyingTheTailOfAReplacedJavaMaster(t *testing.T) {
@@ -130,6 +144,16 @@ func TestCopyingTheTailOfAReplacedJavaMaster(t *testing.T) {
 			master.send(first)
 			master.send(second)
 		}},
+		"the demotion closes the connection": {wantLog: "aabbcc", script: func(f *javaFollower, master javaPeer) {
+			require.NoError(f.t, master.conn.Close())
+			require.NoError(f.t, f.clock.BlockUntilContext(f.t.Context(), 2)) // the backoff and the timeout
+			f.clock.Advance(electedBackoff)
+			master = f.acceptConn()
+			master.expect(anonymousHandshake)
+			master.send(handshakeAt6)
+			master.expect(report)
+			master.send(first + second)
+		}},
 		"another history": {rejected: diverged, wantErr: diverged, wantLog: "aa", script: func(_ *javaFollower, master javaPeer) {
 			master.send(handshakeAt6)
 			master.expectLast("")
@@ -145,6 +169,8 @@ func TestCopyingTheTailOfAReplacedJavaMaster(t *testing.T) {
 			require.NoError(t, f.master.conn.Close())
 			f.stop()
 			require.NoError(t, <-f.stopped)
+			f.clock = clockwork.NewFakeClockAt(f.clock.Now()) // without the timers that Run has left
+			f.Clock = f.clock
 
 			copied := make(chan error, 1)
 			go func() { copied <- f.CopyTail(t.Context(), func(context.Context, []Epoch) error { return c.rejected }) }()

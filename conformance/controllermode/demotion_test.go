@@ -65,6 +65,7 @@ func TestAReplacedJavaMasterAcknowledgesNothingAlone(t *testing.T) {
 // Apache RocketMQ 5.5.1 acknowledges the sends that wait for a slave when it becomes a slave itself.
 func TestAnElectedSlaveCopiesWhatJavaAcknowledgedAtItsDemotion(t *testing.T) {
 	d := newDemotion(t, map[string]string{"slaveTimeout": "60000"})
+	require.NoError(t, d.send(d.master.Addr, topic, "replicated", ""))
 	d.setMasterKey("maxHaTransferByteInSecond", "100")
 	d.setMasterKey("haFlowControlEnable", "true")
 	body := strings.Repeat("x", 16000)

@@ -29,7 +29,8 @@ var (
 	errStillInSync  = errors.New("this slave has messages that the master lacks, and truncates them once it has left the SyncStateSet")
 )
 
-// controlledSlave is the state of a slave's HA connection in controller mode. Only the HA client's goroutine uses it.
+// controlledSlave is the state of a slave's HA connection in controller mode. Only the HA client's goroutine uses it,
+// and copyTail after that has ended.
 type controlledSlave struct {
 	*slave
 	controller   *ControllerMode

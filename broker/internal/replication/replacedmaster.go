@@ -36,7 +36,7 @@ func (c *controlledSlave) copyTail(ctx context.Context) {
 	}
 }
 
-// acceptTail never truncates, unlike accept: this slave's commit log is the one that counts now.
+// acceptTail never truncates messages, unlike accept, because this slave has been elected.
 func (c *controlledSlave) acceptTail(ctx context.Context, received []ha.Epoch) error {
 	if err := c.adoptEpochs(fromJavaEpochs(received)); err != nil {
 		return err
