@@ -68,10 +68,10 @@ func (s *Slave) exchangeTimeout() time.Duration {
 
 // CopyTail appends the rest of a replaced Java master's commit log. That master acknowledges the sends that wait for its
 // slaves when it becomes a slave itself. accept must verify that its commit log continues this one. CopyTail may be
-// called only after Run has returned, and does nothing for a rocketd master.
+// called only after Run has returned.
 func (s *Slave) CopyTail(ctx context.Context, accept func(ctx context.Context, epochs []Epoch) error) error {
 	if s.AutoSwitch == nil {
-		return nil
+		return errors.New("this slave has not verified the master")
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, s.exchangeTimeout())
 	defer cancel()

@@ -107,6 +107,9 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 	if err == nil {
 		_, err = c.parseMasterTopics(ctx, c.masterAddr(), body)
 	}
+	if err != nil {
+		return err
+	}
 	c.client.AutoSwitch = &ha.AutoSwitchSlave{
 		BrokerID: c.epoch.self.Broker, FromLastFile: c.controller.config.SyncFromLastFile, Learner: c.controller.config.Learner,
 		Accept: func(ctx context.Context, received []ha.Epoch) error {
@@ -122,7 +125,7 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 			}
 		},
 	}
-	return err
+	return nil
 }
 
 func fromJavaEpochs(received []ha.Epoch) (epochs election.Epochs) {

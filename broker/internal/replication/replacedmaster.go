@@ -7,9 +7,12 @@ package replication
 
 import (
 	"context"
+	"errors"
 
 	"rocketd/broker/ha"
 )
+
+var errEarlierEpoch = errors.New("this slave has not reached the master's last epoch")
 
 // successor returns the id of the Broker that has replaced this epoch's master, or 0 if none has.
 func (c *controlledSlave) successor() int64 {
@@ -22,7 +25,7 @@ func (c *controlledSlave) successor() int64 {
 
 // copyTail copies the rest of a Java master's commit log if this slave has been elected to replace it.
 func (c *controlledSlave) copyTail(ctx context.Context) {
-	if c.successor() != c.epoch.self.Broker {
+	if !c.controller.followsJava() || c.successor() != c.epoch.self.Broker {
 		return
 	}
 	before := c.maxOffset()
@@ -40,6 +43,9 @@ func (c *controlledSlave) copyTail(ctx context.Context) {
 func (c *controlledSlave) acceptTail(ctx context.Context, received []ha.Epoch) error {
 	if err := c.adoptEpochs(fromJavaEpochs(received)); err != nil {
 		return err
+	}
+	if c.masterEpochs.Last() != c.controller.epochs().Last() { // a Java replica would compare the copy under a wrong epoch
+		return errEarlierEpoch
 	}
 	_, err := c.compareLogs(ctx)
 	return err
