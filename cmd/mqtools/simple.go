@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"sync"
 	"time"
 
@@ -52,7 +53,7 @@ func asyncProducer(servers primitive.NamesrvAddr) error {
 			defer pending.Done()
 			if err != nil {
 				fmt.Printf("%-10d Exception %v \n", i, err)
-				return
+				runtime.Goexit() // after a timeout, the Go client 2.1.2 would go on to read the missing response, and panic
 			}
 			fmt.Printf("%-10d OK %s \n", i, result.MsgID)
 		}, m)

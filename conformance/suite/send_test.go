@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -57,6 +58,9 @@ func TestSendAsync(t *testing.T) {
 	each(t, func(t *testing.T, c *target.Cluster) {
 		const count = 300
 		topic, p := newTopic(t, c, 4), newProducer(t, c)
+		// The client's timeout of an asynchronous send is always 3 s, so warm up the Broker first.
+		_, err := p.SendSync(context.Background(), newMessage(newTopic(t, c, 1), 0))
+		require.NoError(t, err)
 		errs := make(chan error, count)
 		var completed sync.WaitGroup
 		completed.Add(count)
@@ -67,6 +71,9 @@ func TestSendAsync(t *testing.T) {
 					err = fmt.Errorf("message %d: %v", i, result)
 				}
 				errs <- err
+				if result == nil {
+					runtime.Goexit() // the client would go on to read the missing response, and panic
+				}
 			}, newMessage(topic, i)))
 		}
 		completed.Wait()
