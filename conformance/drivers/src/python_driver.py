@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Drives rocketmq-python-client, the gRPC client.
+import asyncio
 import os
 import threading
 import time
@@ -9,6 +10,7 @@ from driver import callback, serve
 from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExpression, LitePushConsumer, Message, MessageListener,
                       Producer, PushConsumer, SimpleConsumer, TransactionChecker, TransactionResolution)
 from rocketmq.grpc_protocol import FilterType
+from rocketmq.v5.client.connection import RpcClient
 
 producers = {}
 consumers = {}
@@ -28,9 +30,16 @@ class Checker(TransactionChecker):
         return resolutions.get(callback("check", self.command, " ".join(message.keys)), TransactionResolution.TRANSACTION_RESOLUTION_UNSPECIFIED)
 
 
+def startup(client):
+    # If the first route arrives before the client has registered its callback, the client opens its Telemetry stream in this
+    # thread. Without an event loop that fails, and the client starts without its settings.
+    asyncio.set_event_loop(RpcClient.get_channel_io_loop())
+    client.startup()
+
+
 def start_producer(command):
     producer = Producer(configuration(command), (command["topic"],), checker=Checker(command), tls_enable="tls" in command)
-    producer.startup()
+    startup(producer)
     producers[command["name"]] = producer
 
 
@@ -75,7 +84,7 @@ def new_consumer(command):
 
 def start_consumer(command):
     consumer = consumers[command["name"]] = new_consumer(command)
-    consumer.startup()
+    startup(consumer)
     if command["kind"] in ("simple", "lite"):
         consumer._init_settings_event.wait()  # until then the lite quota is 0, and the Java Proxy fails a receive
     if command["kind"] == "simple":
