@@ -3,7 +3,7 @@
 # A drop-in replacement for apache/rocketmq, with the same commands, paths, user and environment. Build it with
 # `make image`, or with `docker build --tag rocketd .`; neither needs Go on this machine.
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 # Overrides Go's default module proxy.
 ARG GOPROXY
 # The commit for `rocketd --version`, because .git is not in the build context.

@@ -78,7 +78,7 @@ configuration:
 vulncheck:
 	go build -o build/ ./cmd/rocketd ./cmd/mqtools
 	found=0; for program in rocketd mqtools; do \
-		go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 $(if $(VULNDB),-db $(VULNDB)) -mode binary build/$$program || found=1; \
+		go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(if $(VULNDB),-db $(VULNDB)) -mode binary build/$$program || found=1; \
 	done; exit $$found
 
 fuzz:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Sourced by bin/test: the commands of each part. The part NAME is the function part_NAME, with _ for -.
 
-lint_version=v2.15.0
+lint_version=v2.16.0
 modules=". conformance"
 
 # tests REPORT FORMAT PACKAGES FLAGS...: runs go test without cached results, and without vet, which belongs to the part

@@ -29,7 +29,7 @@ release_flags() {
 
 have_go() {
 	command -v go >/dev/null 2>&1 ||
-		die "The Go toolchain is needed to build $home: install Go 1.26 or newer and put go on the PATH, or use a release, which includes the binaries."
+		die "The Go toolchain is needed to build $home: install Go 1.27 or newer and put go on the PATH, or use a release, which includes the binaries."
 }
 
 # commit prints the git commit of the sources, with "-dirty" if they have changes, or nothing without git. ROCKETD_COMMIT

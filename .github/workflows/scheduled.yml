@@ -30,12 +30,12 @@ jobs:
           fetch-depth: 0 # .ci/released needs the last release
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the system packages
         run: sudo --preserve-env env "PATH=$PATH" sh .ci/install

@@ -25,12 +25,12 @@ jobs:
           fetch-depth: 0 # the checks of new code compare it with an earlier commit
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()

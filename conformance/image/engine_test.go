@@ -125,7 +125,7 @@ var build = sync.OnceValue(func() error {
 	if err := addPrograms(base, "bash", "curl", "ldd"); err != nil {
 		return err
 	}
-	if err := importImage(base, "golang:1.26", "PATH=/usr/local/go/bin:/bin", "GOMODCACHE=/modules", "GOCACHE=/cache", "GOPROXY=off"); err != nil {
+	if err := importImage(base, "golang:1.27", "PATH=/usr/local/go/bin:/bin", "GOMODCACHE=/modules", "GOCACHE=/cache", "GOPROXY=off"); err != nil {
 		return err
 	}
 	in, err := target.Checkout(state)

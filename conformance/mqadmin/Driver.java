@@ -5,9 +5,13 @@ import java.io.ByteArrayOutputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
-import java.security.Permission;
 import java.util.Base64;
 import java.util.List;
+import java.util.concurrent.locks.LockSupport;
+import java.util.logging.Handler;
+import java.util.logging.Level;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
 
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 
@@ -16,25 +20,29 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
  * base64-encoded and separated by spaces. Each output line has the command's standard output and standard error, both
  * base64-encoded. Commands share no state: neither the NameServer address nor the command objects.
  */
-@SuppressWarnings("removal")
 public class Driver {
-    // An Error, because mqadmin catches exceptions.
-    static final class Exit extends Error {
-    }
+    // Runtime reports each call of System.exit to this logger before it starts the shutdown.
+    static final Logger EXITS = Logger.getLogger("java.lang.Runtime");
 
-    // Intercepts only System.exit, which mqadmin calls for help and for an invalid command line.
-    static final class NoExit extends SecurityManager {
+    static volatile boolean exited;
+
+    // Blocks the caller of System.exit forever, so that the JVM can run the next command. mqadmin calls it for help and
+    // for an invalid command line.
+    static final class ExitBlocker extends Handler {
         @Override
-        public void checkExit(int status) {
-            throw new Exit();
+        public void publish(LogRecord call) {
+            exited = true;
+            while (true) {
+                LockSupport.park();
+            }
         }
 
         @Override
-        public void checkPermission(Permission p) {
+        public void flush() {
         }
 
         @Override
-        public void checkPermission(Permission p, Object context) {
+        public void close() {
         }
     }
 
@@ -46,7 +54,8 @@ public class Driver {
 
     public static void main(String[] args) throws Exception {
         PrintStream results = System.out;
-        System.setSecurityManager(new NoExit());
+        EXITS.setLevel(Level.ALL);
+        EXITS.addHandler(new ExitBlocker());
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             String[] words = line.split(" ");
@@ -57,7 +66,6 @@ public class Driver {
             results.println(run(Long.parseLong(words[0]), command));
             results.flush();
         }
-        System.setSecurityManager(null);
         Runtime.getRuntime().halt(0); // clients leave threads running
     }
 
@@ -68,27 +76,30 @@ public class Driver {
         System.setErr(new PrintStream(err, true, "UTF-8"));
         System.clearProperty("rocketmq.namesrv.addr");
         Commands.all().clear();
+        exited = false;
         Thread worker = new Thread(() -> {
             try {
                 MQAdminStartup.main0(command, null);
-            } catch (Exit e) {
-                // The command called System.exit.
             } catch (Throwable e) {
                 e.printStackTrace();
             }
         });
         worker.start();
-        for (long end = System.currentTimeMillis() + seconds * 1000; worker.isAlive() && System.currentTimeMillis() < end;) {
+        for (long end = System.currentTimeMillis() + seconds * 1000; isRunning(worker) && System.currentTimeMillis() < end;) {
             worker.join(20);
             hasten(worker);
         }
-        if (worker.isAlive()) {
+        if (isRunning(worker)) {
             worker.interrupt(); // the command loops until it is stopped
             worker.join();
         }
         System.out.flush();
         System.err.flush();
         return encode(out) + " " + encode(err);
+    }
+
+    static boolean isRunning(Thread worker) {
+        return worker.isAlive() && !exited;
     }
 
     // A client that shuts down waits up to 3 s for its event thread, which nothing wakes. That is harmless in a

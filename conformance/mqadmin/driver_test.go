@@ -39,11 +39,11 @@ func newDriver(t *testing.T) *driver {
 	home := t.TempDir()
 	log := filepath.Join(home, "logback.xml")
 	require.NoError(t, os.WriteFile(log, []byte(silentLog), 0o644))
-	line := target.Prioritized("java", "-XX:TieredStopAtLevel=1", "-Djava.security.manager=allow", "-Duser.home="+home, "-Djava.io.tmpdir="+home, "-Duser.timezone=UTC",
+	line := target.Prioritized("java", "-XX:TieredStopAtLevel=1", "-Duser.home="+home, "-Djava.io.tmpdir="+home, "-Duser.timezone=UTC",
 		"-Drmq.logback.configurationFile="+log, "-cp", lib, "Driver.java")
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Env = append(os.Environ(), "ROCKETMQ_HOME="+home)
-	var stderr bytes.Buffer // captured, because the JVM warns about the driver's security manager
+	var stderr bytes.Buffer // captured, because the JVM warns about the libraries' use of sun.misc.Unsafe
 	cmd.Stderr = &stderr
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)

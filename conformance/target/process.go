@@ -147,7 +147,7 @@ func JavaLib() (string, error) {
 	return filepath.Join(lib, "*"), err
 }
 
-// javaFlags open the JDK internals that the Java servers need for direct memory access on Java 17.
+// javaFlags open the JDK internals that the Java servers need for direct memory access since Java 17.
 var javaFlags = []string{
 	"--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED", "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
 	"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/java.nio=ALL-UNNAMED",
