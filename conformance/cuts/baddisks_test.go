@@ -144,9 +144,10 @@ func TestAGroupWithBadDisks(t *testing.T) {
 	for i := range w.properties { // large messages, so that the commit log soon rolls to a new file
 		w.properties[i] = string(message.AppendProperty(nil, "filling", strings.Repeat("x", 4000)))
 	}
+	w.awaitRecovery = func() { w.awaitHealthyGroup(members) }
+	w.awaitRecovery()
 	var kinds []int
 	w.testFaults(members, *rounds, 3000, func(rng *rand.Rand, brokers []string) fault {
-		w.awaitHealthyGroup(brokers)
 		victim := w.orMaster(rng, brokers[rng.IntN(len(brokers))], brokers)
 		bad := victim.diskFaults(rng)
 		if len(kinds) == 0 {

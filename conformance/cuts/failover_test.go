@@ -208,6 +208,9 @@ func (w *testbed) testFaults(brokers []string, n, maxMs int, choose func(*rand.R
 		time.Sleep(lasts)
 		f.end()
 		h.awaitAcks(t, 21, "messages are acknowledged after a fault")
+		if w.awaitRecovery != nil {
+			w.awaitRecovery()
+		}
 	}
 	acked := h.end()
 	w.requireMetadata(brokers, endMetadata())

@@ -68,6 +68,8 @@ type testbed struct {
 
 	properties  [senders]string // message properties, by sender
 	sendTimeout time.Duration   // longer than the Brokers' slaveTimeout
+
+	awaitRecovery func() // runs after each fault of testFaults; may be nil
 }
 
 // machine is a network namespace that runs one server.
