@@ -84,8 +84,8 @@ func TestModules(t *testing.T) {
 	require.Equal(t, []string{
 		"github.com/beorn7/perks", "github.com/cespare/xxhash/v2", "github.com/jonboulle/clockwork", "github.com/json-iterator/go",
 		"github.com/mattn/go-colorable", "github.com/mattn/go-isatty", "github.com/modern-go/concurrent", "github.com/modern-go/reflect2",
-		"github.com/munnerz/goautoneg", "github.com/pires/go-proxyproto", "github.com/prometheus/client_golang", "github.com/prometheus/client_model",
-		"github.com/prometheus/common", "github.com/prometheus/procfs", "github.com/puzpuzpuz/xsync/v4", "github.com/rs/zerolog",
-		"github.com/twmb/murmur3", "go.yaml.in/yaml/v3", "golang.org/x/sync", "golang.org/x/sys", "google.golang.org/protobuf",
+		"github.com/munnerz/goautoneg", "github.com/pandatix/go-abnf", "github.com/pires/go-proxyproto", "github.com/prometheus/client_golang",
+		"github.com/prometheus/client_model", "github.com/prometheus/common", "github.com/prometheus/procfs", "github.com/puzpuzpuz/xsync/v4",
+		"github.com/rs/zerolog", "github.com/twmb/murmur3", "go.yaml.in/yaml/v3", "golang.org/x/sync", "golang.org/x/sys", "google.golang.org/protobuf",
 	}, slices.Compact(modules))
 }
