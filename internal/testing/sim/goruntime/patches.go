@@ -10,11 +10,11 @@ type patch struct{ file, pattern, replacement string }
 var patches = []patch{
 	// The seed decides random numbers, map order, the choice of select, and the order of simultaneous timers.
 	{"runtime/rand.go", "func rand() uint64 {", "@ if simSeeded() && getg() == getg().m.curg { return simNext(simValues) }"},
-	{"runtime/alg.go", "hashkey[i] = uintptr(bootstrapRand())", "hashkey[i] = uintptr(simNext(simValues))"},
-	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = simNext(simValues)"},
+	{"internal/runtime/maps/runtime_alg.go", "hashkey[i] = uintptr(bootstrapRand())", "hashkey[i] = uintptr(uint64(i+1) * 0x9e3779b97f4a7c15)"},
+	{"internal/runtime/maps/runtime_alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "simChoice() % uint32(norder+1)"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = simChoice()"},
-	{"runtime/proc.go", "close(main_init_done)", "@; simInitialized = true"},
+	{"runtime/proc.go", "close(mainInitDoneChan)", "@; simInitialized = true"},
 
 	// Real time preempts nothing, and the seed decides whether a woken goroutine runs next or last.
 	{"runtime/proc.go", "func retake(now int64) uint32 {", "@ if simRunning { return 0 }"},
