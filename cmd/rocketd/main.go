@@ -2,6 +2,8 @@
 
 // Some private CAs issue certificates with negative serial numbers. Java accepts them, and they are no less secure.
 //go:debug x509negativeserial=1
+// On macOS and Windows, SSL_CERT_FILE does not replace the system's CAs, which webhooks and other TLS clients need.
+//go:debug x509sslcertoverrideplatform=0
 
 // Command rocketd contains all servers and admin tools: `rocketd namesrv`, `broker`, `controller`, `proxy`, `standalone`,
 // `route`, `admin`, `store`, `console` and `migrate`. The launchers in bin/ have Apache RocketMQ's names and run it.
