@@ -33,6 +33,7 @@ public class Driver {
         public void publish(LogRecord call) {
             exited = true;
             while (true) {
+                Thread.interrupted(); // otherwise park returns at once
                 LockSupport.park();
             }
         }
@@ -91,7 +92,9 @@ public class Driver {
         }
         if (isRunning(worker)) {
             worker.interrupt(); // the command loops until it is stopped
-            worker.join();
+        }
+        while (isRunning(worker)) {
+            worker.join(20);
         }
         System.out.flush();
         System.err.flush();
