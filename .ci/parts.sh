@@ -127,8 +127,7 @@ part_crash_long() {
 	cd conformance && tests crash-kill testname ./crash -timeout 60m -run '^TestCrash' -args -crash.rounds 50 -crash.report "$page"
 }
 
-# Go fuzzes one target of one package at a time. The number of inputs is what bounds it here: when a time ends a run, Go
-# before 1.27 sometimes reports "context deadline exceeded" as if the target had failed (golang/go#75804).
+# Go fuzzes one target of one package at a time. FUZZTIME is a duration or a number of inputs.
 part_fuzz() {
 	ok=true
 	amount=${FUZZTIME:-20000x}
