@@ -84,6 +84,7 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		delayed   = "1 send m class=delayed due=2; 2 consume m; "
 		slow      = "1 send m class=transactional; 30 early-rollback m; 40 commit m; "
 		held      = "1 send m; 2 deliver m lease=60 by=x; "
+		retried   = "0.5 !kill; 1 send m outcome=unknown; 2 deliver m lease=60; 2.5 ack m; "
 	)
 	for _, tc := range []struct {
 		name     string
@@ -149,6 +150,8 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"timed out", single, pop, held + "62 consume m receipt=1", ""},
 		{"shortened", single, pop, held + "3 extend m lease=1; 4 consume m receipt=1", ""},
 		{"acknowledged", single, pop, held + "3 ack m; 62 consume m receipt=1", Duplicate},
+		{"pop before the send's retry", elected, pop, retried + "3 !power-loss; 9 consume m receipt=1; 30 send m", ""},
+		{"kill before the send's retry", single, pop, retried + "3 !kill; 9 consume m receipt=1; 30 send m", Duplicate},
 		{"late ack", single, pop, held + "62 ack m; 63 consume m receipt=1", ""},
 		{"lock", elected, pull, "1 lock q by=x lease=30; 20 !kill; 25 lock q by=y", Exclusion},
 		{"lock from before idle days", elected, pull, "1 lock q by=x lease=30; 19 !idle; 20 !kill; 25 lock q by=y", ""},

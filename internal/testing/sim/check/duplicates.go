@@ -241,7 +241,8 @@ func (c *checker) checkPopped(m *message, s history.Subscription, earlier ops, a
 	if s.Ordered || len(earlier) > 1 || earlier[0].Queue.Topic != s.Topic {
 		undone = progress
 	}
-	copies += c.repeatsOf(m, undone, m.send.Start, changed, again)
+	// A delivery can precede the acknowledged send, if that is a deduplicated retry.
+	copies += c.repeatsOf(m, undone, min(m.send.Start, earlier[0].Start), changed, again)
 	switch {
 	case acked >= copies:
 		c.report(Duplicate, again, "came again after %d confirmed acks of group %s; failures excuse %d duplicates", acked, s.Group, copies-1)
