@@ -104,7 +104,7 @@ func TestReleasedNamesStay(t *testing.T) {
 }
 
 var (
-	optionLine  = regexp.MustCompile(`(?m)^ +(-[^ ]+(?:, --[^ ]+)?|--[^ ]+)( <arg>| [a-z]\S*)?(?:  |$)`)
+	optionLine  = regexp.MustCompile(`(?m)^ +(-[^ \[]+(?:, --[^ \[]+)?)(?:\[=true\|false\])?( <arg>| [a-z]\S*)?(?:  |$)`)
 	commandLine = regexp.MustCompile(`(?m)^  (\w+)  +\S`)
 	adminLine   = regexp.MustCompile(`(?m)^ +(\w+) +\S`)
 	keyLine     = regexp.MustCompile(`(?m)^(\w+)=`)
