@@ -6,6 +6,7 @@
 package ask
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -33,7 +34,28 @@ func (a *Asker) Running(group, clientID string, stack bool) (*RunningInfo, error
 
 // RunningAt returns a consumer's runtime status, which the Broker at addr fetches from the client.
 func (a *Asker) RunningAt(addr, group, clientID string, stack bool) (*RunningInfo, error) {
-	return Decode[RunningInfo](a.CallServer(addr, Request(protocol.GetConsumerRunningInfo, protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: clientID, JstackEnable: stack})))
+	header := protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: clientID, JstackEnable: stack}
+	resp, err := a.CallServer(addr, Request(protocol.GetConsumerRunningInfo, header))
+	if err != nil {
+		return nil, err
+	}
+	return decodeRunningInfo(resp)
+}
+
+// decodeRunningInfo also accepts the Go client's thread dump, which is the last member and is not escaped. Since Go 1.27
+// the dump can contain quotes and backslashes, in the labels of goroutines.
+func decodeRunningInfo(resp *protocol.Command) (*RunningInfo, error) {
+	members, rest, _ := bytes.Cut(resp.Body, []byte(`, "jstack":"`))
+	dump, isLast := bytes.CutSuffix(rest, []byte(`" }`))
+	if !isLast || !bytes.ContainsRune(dump, '\n') {
+		return Decode[RunningInfo](resp, nil)
+	}
+	info, err := Decode[RunningInfo](&protocol.Command{Body: slices.Concat(members, []byte("}"))}, nil)
+	if err != nil {
+		return nil, err
+	}
+	info.Jstack = string(dump)
+	return info, nil
 }
 
 // RunningInfo is the runtime status that a consumer reports. Java: ConsumerRunningInfo.
