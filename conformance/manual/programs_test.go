@@ -68,7 +68,7 @@ func TestJUnitExample(t *testing.T) {
 	target.Require(t, target.Java)
 	dir := t.TempDir()
 	env := []string{"ROCKETMQ_HOME=" + install(t).Dir, "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -Drocketmq.log.root=" + dir}
-	s := Read(t, "docs/test-fixture.md", "JUnit 5")
+	s := Read(t, "docs/test-fixture.md", "JUnit")
 	s.WriteFiles(dir)
 	s.Expect(Shell{T: t, Dir: dir, Prioritized: true, Env: env}.Run(s.Next("sh")))
 }
