@@ -5,7 +5,7 @@
 package version
 
 // Number is the version of this release, and the first heading of CHANGELOG.md. The packaging scripts read it too.
-const Number = "0.3.0"
+const Number = "0.4.0"
 
 // commit is set by the linker (bin/common.sh). It ends in "-dirty" if the sources had uncommitted changes.
 var commit string
