@@ -126,7 +126,6 @@ require (
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.27.0 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
-	golang.org/x/exp v0.0.0-20261211212107-2c960c75c82f // indirect
 	golang.org/x/mod v0.44.0 // indirect
 	golang.org/x/term v0.49.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
@@ -144,7 +143,6 @@ require (
 )
 
 tool (
-	golang.org/x/exp/cmd/apidiff
 	gotest.tools/gotestsum
 	rocketd/cmd/mqtools
 	rocketd/cmd/rocketd

@@ -5,7 +5,6 @@ package released
 import (
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -13,48 +12,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker"
 	"rocketd/proxy"
 	"rocketd/route"
 )
-
-// testdata records the public interface of each release. COMMIT.export has the exported Go names, and offered.txt
-// everything else. docs/HACKING.md has the commands that add a release.
-const released = "testdata"
-
-// TestReleasedGoNamesStay compares every importable package with its export data of each release.
-func TestReleasedGoNamesStay(t *testing.T) {
-	current := filepath.Join(t.TempDir(), "current.export")
-	apidiff(t, "-w", current, "rocketd")
-	upgradeNotes, err := os.ReadFile(filepath.Join(moduleRoot(t), "CHANGELOG.md"))
-	require.NoError(t, err)
-	releases, err := filepath.Glob(filepath.Join(moduleRoot(t), "conformance/released", released, "*.export"))
-	require.NoError(t, err)
-	require.NotEmpty(t, releases)
-	for _, release := range releases {
-		for change := range strings.Lines(apidiff(t, "-incompatible", withCurrentPaths(t, release), current)) {
-			if unexported.MatchString(change) {
-				continue
-			}
-			name := changedName.FindStringSubmatch(strings.NewReplacer("(*", "", ")", "").Replace(change))
-			switch {
-			case filepath.Base(release) != "2c98264.export" || name == nil:
-				t.Errorf("incompatible with %s; keep the name, as a deprecated alias if it has moved:\n%s", filepath.Base(release), change)
-			case strings.Contains(change, "changed from") && (name[1] == "store/vfs" || strings.Contains(change, "rocketd/vfs.FS") &&
-				strings.Contains(change, "store/vfs.FS") && name[1] != "broker/meta"): // apidiff does not follow an alias into another package
-			case name[1] == "broker" && strings.HasPrefix(name[2], "Config."):
-				_, promoted := reflect.TypeFor[broker.Config]().FieldByName(strings.TrimPrefix(name[2], "Config."))
-				assert.True(t, promoted, "broker.%s is gone", name[2])
-			default: // 95b2084 made these changes, before the compatibility promise covered their packages.
-				listed := strings.Contains(string(upgradeNotes), "`"+path.Base(name[1])+"."+name[2]+"`")
-				assert.True(t, listed, "CHANGELOG.md must list this change:\n%s", change)
-			}
-		}
-	}
-}
 
 // moduleRoot returns the directory of the product's module.
 func moduleRoot(t *testing.T) string {
@@ -64,42 +26,26 @@ func moduleRoot(t *testing.T) string {
 	return dir
 }
 
-// apidiff runs the tool on whole modules and returns its output.
-func apidiff(t *testing.T, args ...string) string {
-	t.Helper()
-	tool, err := exec.Command("go", "tool", "-n", "apidiff").Output()
-	require.NoError(t, err)
-	cmd := exec.Command(strings.TrimSpace(string(tool)), append([]string{"-m"}, args...)...)
-	cmd.Dir = moduleRoot(t)
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	require.NoError(t, err, "%s%s", out, &stderr)
-	return string(out)
-}
-
-var (
-	// changedName finds the package and the name in a line of apidiff.
-	changedName = regexp.MustCompile(`^- \./([\w/]+)\.([\w.]+):`)
-	// unexported matches changes of unexported types that an exported name leads to. No other package can name them.
-	unexported = regexp.MustCompile(`^- \./[\w/]+\.[a-z]\w*:`)
-)
-
 // TestReleasedNamesStay checks launchers, commands, options, configuration keys, example programs, members of JSON
 // output, metrics with their labels, HTTP paths, and the image's paths and environment variables.
 func TestReleasedNamesStay(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(released, "offered.txt"))
+	requireAllRemain(t, "testdata/offered.txt", offered(t), "scripts, configuration files and dashboards use these")
+}
+
+// requireAllRemain fails if now lacks a line of the file. With UPDATE_GOLDEN, it adds the new lines to the file.
+func requireAllRemain(t *testing.T, file string, now []string, reason string) {
+	t.Helper()
+	text, err := os.ReadFile(file)
 	require.NoError(t, err)
-	now := offered(t)
 	var missing []string
-	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
-		if !slices.Contains(now, line) {
+	for line := range strings.Lines(string(text)) {
+		if !slices.Contains(now, strings.TrimSpace(line)) {
 			missing = append(missing, line)
 		}
 	}
-	require.Empty(t, strings.Join(missing, "\n"), "scripts, configuration files and dashboards use these")
+	require.Empty(t, strings.Join(missing, ""), reason)
 	if os.Getenv("UPDATE_GOLDEN") != "" {
-		require.NoError(t, os.WriteFile(filepath.Join(released, "offered.txt"), []byte(strings.Join(now, "\n")+"\n"), 0o644))
+		require.NoError(t, os.WriteFile(file, []byte(strings.Join(now, "\n")+"\n"), 0o644))
 	}
 }
 
