@@ -147,6 +147,9 @@ func (b *Broker) retryOrDLQMessage(m *message.Message, retry *protocol.TopicConf
 		back.SetProperty(message.PropDelay, "0")
 		return back, nil
 	}
+	if message.MayShareRetryTopic(retry.TopicName, h.Group) { // or another group's pops would deliver it too
+		back.SetProperty(message.PropOriginGroup, h.Group)
+	}
 	level := h.DelayLevel
 	if level == 0 {
 		level = firstRetryLevel + m.ReconsumeTimes

@@ -66,7 +66,7 @@ func (b *Broker) readForPull(peer uint64, h *protocol.PullHeader, holds bool, su
 		batch, err := b.store.Get(r)
 		return pulledBatch{Batch: batch}, err
 	}
-	batch, at, err := guard.Get(b.store, r)
+	batch, at, err := guard.Get(b.store.Get, r)
 	held := at != nil && at.QueueOffset == r.Offset
 	if held {
 		batch.Status = store.OffsetOverflowOne // for this member the queue ends here

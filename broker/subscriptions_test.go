@@ -155,7 +155,7 @@ func TestALateRetryOfARemovedSubscriptionIsRecorded(t *testing.T) {
 	b.clock.Advance(holdGrace + time.Second)
 	b.mustSend("%RETRY%G_T", "properties="+props("TAGS=B"), "B")
 	guard := b.subscriptions.Guard("G", "T", 1, true, &protocol.SubscriptionData{SubString: "A"})
-	batch, _, err := guard.Get(b.store, store.GetRequest{Topic: "%RETRY%G_T", MaxMsgs: 1})
+	batch, _, err := guard.Get(b.store.Get, store.GetRequest{Topic: "%RETRY%G_T", MaxMsgs: 1})
 	require.NoError(t, err)
 	batch.Release()
 	require.Equal(t, map[string]int64{"T/G/subscription-removed": 1}, discardCounts(b.Broker))

@@ -65,6 +65,11 @@ var grpcLedger = []Entry{
 		"An operator who waits for a lag of 0 before removing a Broker, or cross-cluster replication of the group's offset, would skip " +
 			"unacknowledged messages.", nil},
 	{"pop-retry-queues", "pop", Deliberate, "With useSeparateRetryQueue=true, a retry topic keeps its queues when the original topic's queue count is reduced. Apache RocketMQ removes them.", "The messages in those queues would be lost.", nil},
+	{"pop-own-retries", "pop", Deliberate,
+		"If the retry topics of two groups have the same name, pops, peeks and notifications pass the retries whose ORIGIN_GROUP is the " +
+			"other group (docs/format/pops.md#shared-retry-topics). A group with _ in its name also gets that property on the messages that " +
+			"it sends back. Apache RocketMQ delivers the retries to both groups.",
+		"A consumer would get messages of a topic that it has not subscribed to, and may have no permission for.", nil},
 	{"pop-ordered-acks", "pop", Deliberate,
 		"In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. " +
 			"Apache RocketMQ moves the group's offset past that message. An elected master that its replicas no longer confirm " +

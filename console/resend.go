@@ -290,7 +290,7 @@ func (rq *request) resendAll(group string, selected []selection, letters [][]let
 			}
 			failure, result := stop, text(say.T("sent"))
 			if failure == nil {
-				stored, err := rq.resend(c, l)
+				stored, err := rq.resend(group, c, l)
 				if failure = err; errors.Is(err, errDeadAgain) {
 					failure, stop = say.T("returned to the dead-letter queue: the group consumes in order"), say.T("not sent")
 				} else if err == nil && !stored.Safe() { // stored but unconfirmed: counts as sent, to avoid a duplicate
@@ -327,12 +327,13 @@ var deliveryProperties = []string{
 	message.PropDelay, message.PropRealTopic, message.PropRealQID, message.PropTranMsg, message.PropTransactionChecks, message.PropWait,
 	message.PropReconsumeTime, message.PropMaxReconsumeTimes, message.PropConsumeStartTime, message.PropRetryTopic, message.PropCRC32,
 	message.PropPopCK, message.PropFirstPopTime, message.PropMinOffset, message.PropMaxOffset, message.PropInnerMultiDispatch, message.PropInnerMultiOffset,
+	message.PropOriginGroup,
 }
 
 var errDeadAgain = errors.New("the Broker moved the resent message to the dead-letter queue")
 
 // resend sends a copy of one dead letter. All copies go to queue 0, so that they keep their order.
-func (rq *request) resend(c selection, l letter) (*ask.Stored, error) {
+func (rq *request) resend(group string, c selection, l letter) (*ask.Stored, error) {
 	m, err := rq.MessageAt(ask.Holder{Addr: c.Addr}, c.Queue.Topic, l.phyOffset)
 	if err != nil {
 		return nil, err
@@ -344,6 +345,7 @@ func (rq *request) resend(c selection, l letter) (*ask.Stored, error) {
 	properties[message.PropResendID] = rand.Text()
 	if l.topic != l.from {
 		properties[message.PropRetryTopic] = l.from // consumers see this property as the message's topic
+		properties[message.PropOriginGroup] = group
 	}
 	stored, err := rq.Store(l.to.Addr, protocol.SendHeader{
 		ProducerGroup: producerGroup, Topic: l.topic, DefaultTopic: message.DefaultTopic, BornTimestampMs: m.BornTimestampMs, Flag: m.Flag,

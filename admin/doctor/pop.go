@@ -193,7 +193,8 @@ func retryTopicShared(s *Snapshot, g *Group) *Finding {
 		for _, other := range t.Readers {
 			if other.Group != g && owns(other.Group.Name, t.Name) {
 				return &Finding{
-					Level: Watch, What: say.T("shares a retry topic with {1}, so each group receives the other's retries", other.Group.Name),
+					Level:    Watch,
+					What:     say.T("shares a retry topic with {1}, so pulls, and pops of retries that name no group, can return the other group's messages", other.Group.Name),
 					Evidence: say.T("Both groups read {1}.", t.Name),
 					WayOut:   say.T("Set enableRetryTopicV2=true on all Brokers, or rename one of the groups."), Command: say.Command("consumerProgress", "-g", g.Name),
 				}

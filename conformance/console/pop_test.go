@@ -63,7 +63,7 @@ func TestTwoGroupsWithOneRetryTopic(t *testing.T) {
 	require.True(t, s.pop("svc", "pay_order"))
 	s.awaitRetry("%RETRY%svc_pay_order")
 	require.NotContains(t, s.await("", "no consumer is connected").text, "shares a retry topic")
-	require.True(t, s.pop("svc_pay", "order"), "the other group's retry")
+	require.False(t, s.pop("svc_pay", "order"), "the other group's retry")
 	s.await("", "shares a retry topic with svc_pay,", "shares a retry topic with svc,", "enableRetryTopicV2=true")
 	s.mustAdmin("updateBrokerConfig -k enableRetryTopicV2 -v true")
 	s.until(func() string { return "the end of the finding" }, func() bool { return !strings.Contains(s.get("").text, "shares a retry topic") })

@@ -6,6 +6,7 @@ package wire
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,8 @@ func TestSendBack(t *testing.T) {
 			t.Run(r.name, func(t *testing.T) {
 				t.Parallel()
 				n, p := newNames(), p.withOwnConnections(t)
+				group := strings.ReplaceAll(n.own, "_", "-") + "group" // with "_", rocketd adds ORIGIN_GROUP (LEDGER.md, pop-own-retries)
+				n.put("group", group, group)
 				createTopic(p, n)
 				send(p, n, 1)
 				p.must(toBroker, protocol.UpdateAndCreateSubscriptionGroup, n, `{"groupName":"{group}","retryMaxTimes":1}`)

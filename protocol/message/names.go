@@ -100,6 +100,23 @@ func PopRetryTopic(topic, group string) string { return RetryPrefix + group + "_
 // PopRetryTopicV2 is PopRetryTopic in the v2 format, which separates with "+".
 func PopRetryTopicV2(topic, group string) string { return RetryPrefix + group + "+" + topic }
 
+// MayShareRetryTopic reports whether topic is a retry topic of the group whose name another group's retry topic can have
+// too. %RETRY%a_b_c belongs to the group a with the topic b_c, to the group a_b with the topic c, and to the group a_b_c.
+func MayShareRetryTopic(topic, group string) bool {
+	name, retry := strings.CutPrefix(topic, RetryPrefix)
+	rest, ofGroup := strings.CutPrefix(name, group)
+	return retry && ofGroup && strings.Contains(name, "_") && (rest == "" || rest[0] == '_')
+}
+
+// RetryOwner returns the group that a message in a shared retry topic is meant for, or "" if it names none. An
+// ORIGIN_GROUP that does not fit the topic is left over from an earlier retry in another group, and does not count.
+func RetryOwner(topic, properties string) string {
+	if group, _ := Property(properties, PropOriginGroup); MayShareRetryTopic(topic, group) {
+		return group
+	}
+	return ""
+}
+
 func nameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '%' || c == '|' || c == '_' || c == '-'
 }

@@ -6,7 +6,10 @@
 
 package message
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // informational are the properties that Brokers and consumer libraries set and that delivery does not depend on, the least useful first.
 var informational = [...]string{
@@ -33,7 +36,11 @@ func (m *Message) TrimProperties(maxBytes int) bool {
 		names = []string{PropRealTopic, PropRealQID, PropTransactionChecks, PropTranPreparedOffset}
 	}
 	props := m.Properties
-	for _, name := range append(names, informational[:]...) {
+	names = append(names, informational[:]...)
+	if IsRetryTopic(m.Topic) { // there ORIGIN_GROUP keeps the message from other groups, so it goes last
+		names = append(slices.DeleteFunc(names, func(name string) bool { return name == PropOriginGroup }), PropOriginGroup)
+	}
+	for _, name := range names {
 		if len(props) <= maxBytes {
 			break
 		}

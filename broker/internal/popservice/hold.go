@@ -16,7 +16,7 @@ import (
 
 // Guard reads the queues for one pop; see subscriptions.Guard.
 type Guard interface {
-	Get(s *store.Store, r store.GetRequest) (batch *store.Batch, held *store.Arrival, err error)
+	Get(read func(store.GetRequest) (*store.Batch, error), r store.GetRequest) (batch *store.Batch, held *store.Arrival, err error)
 	Subscribes(rec []byte) bool
 }
 
@@ -42,9 +42,9 @@ func (t *request) wakeFilter() Filter {
 
 func (t *request) get(r store.GetRequest) (*store.Batch, error) {
 	if t.guard == nil {
-		return t.s.store.Get(r)
+		return t.getOwn(r)
 	}
-	batch, held, err := t.guard.Get(t.s.store, r)
+	batch, held, err := t.guard.Get(t.getOwn, r)
 	if held != nil {
 		t.held = append(t.held, *held)
 	}

@@ -21,7 +21,7 @@ type contendedHold struct {
 	queues *pop.Queues
 }
 
-func (g contendedHold) Get(_ *store.Store, r store.GetRequest) (*store.Batch, *store.Arrival, error) {
+func (g contendedHold) Get(_ func(store.GetRequest) (*store.Batch, error), r store.GetRequest) (*store.Batch, *store.Arrival, error) {
 	g.queues.Take(pop.Queue{Topic: r.Topic, Group: "G", QueueID: r.QueueID})
 	return &store.Batch{Status: store.NoMatchedMessage, NextOffset: r.Offset}, &store.Arrival{Topic: r.Topic, QueueID: r.QueueID}, nil
 }

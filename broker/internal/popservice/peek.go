@@ -88,6 +88,7 @@ func (s *Service) Peek(_ context.Context, c *remoting.Call, h *protocol.PeekHead
 	}
 	header := &protocol.PopHeader{ConsumerGroup: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMsgNums: h.MaxMsgNums}
 	t := s.newPeek(header, Filter{})
+	t.scansAll = true
 	if t.readAll(topic); t.body.bytes > 0 {
 		c.Attach(&t.body)
 		c.SetStatus(protocol.Success, store.Found.String())

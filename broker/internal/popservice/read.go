@@ -3,7 +3,7 @@
 // read.go: how one pop reads the queues of a topic and of its retry topics. For each queue it writes a checkpoint
 // and advances the group's offset. A peek reads the same way but changes nothing. Java:
 // PopMessageProcessor.popMsgFromQueue.
-// Deviations: no further queue is read once the response has 4 MiB; LEDGER.md, pop-for-long.
+// Deviations: no further queue is read once the response has 4 MiB; LEDGER.md, pop-for-long, pop-own-retries.
 
 package popservice
 
@@ -28,6 +28,7 @@ type request struct {
 	filter      Filter
 	retryTopics []string
 	peek        bool // read without popping
+	scansAll    bool // read past any number of other groups' retries, instead of leaving the rest to the next pop
 	byPriority  bool // read the queue with the highest priority first
 
 	popTimeMs   int64
@@ -38,6 +39,7 @@ type request struct {
 	starts, msgs []byte // the response headers startOffsetInfo and msgOffsetInfo
 	rest         int64  // messages remaining in the queues (restNum)
 	more         bool   // the filter matched nothing, but a queue was not read to its end
+	foreign      bool   // the last read passed retries of another group
 	scanned      []scannedQueue
 	err          error // the error of the last queue that failed
 
@@ -200,7 +202,7 @@ func (t *request) readQueue(topic string, queueID int32) {
 		t.s.Accounting.BeforeCorrection(q)
 	}
 	if passed := min(batch.NextOffset, batch.MaxOffset) - from - int64(batch.Count); passed > 0 {
-		t.s.Accounting.Scanned(q, from, batch.NextOffset, passed, batch.Lost, t.filter.Tags != nil || t.filter.Record != nil)
+		t.s.Accounting.Scanned(q, from, batch.NextOffset, passed, batch.Lost, t.filter.Tags != nil || t.filter.Record != nil || t.foreign)
 	}
 	if t.ordered && batch.Count > 0 {
 		return // only acks advance the offset of an ordered pop
@@ -261,7 +263,28 @@ func (t *request) read(q pop.Queue, offset int64) (batch *store.Batch, from int6
 		batch.Release()
 		batch, err = t.get(get)
 	}
+	for t.scansAll && err == nil && t.foreign && batch.Count == 0 {
+		get.Offset = batch.NextOffset
+		batch.Release()
+		batch, err = t.get(get)
+	}
 	return batch, get.Offset, err
+}
+
+// getOwn reads like Store.Get, but passes the retries of other groups that share a retry topic with this one. The filters
+// of r do not see them, because those hold or report the messages that they reject.
+func (t *request) getOwn(r store.GetRequest) (*store.Batch, error) {
+	t.foreign = false
+	if topic, group, match := r.Topic, t.h.ConsumerGroup, r.MatchRecord; message.MayShareRetryTopic(topic, group) {
+		r.MatchRecord = func(rec []byte) bool {
+			if owner := message.RetryOwner(topic, string(message.RecordProperties(rec))); owner != "" && owner != group {
+				t.foreign = true
+				return false
+			}
+			return match == nil || match(rec)
+		}
+	}
+	return t.s.store.Get(r)
 }
 
 // deliver writes the checkpoint of a batch and adds its messages to the response, which then owns the batch.

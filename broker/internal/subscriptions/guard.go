@@ -139,8 +139,8 @@ func (t *Table) Guard(name, topic string, peer uint64, holds bool, requested *pr
 // Subscribes reports whether the requesting member subscribes to a message.
 func (g *Guard) Subscribes(rec []byte) bool { return g.own.matches(tagAndProperties(rec)) }
 
-// Get reads like Store.Get. If the batch ends at a held message, Get also returns that message.
-func (g *Guard) Get(s *store.Store, r store.GetRequest) (batch *store.Batch, held *store.Arrival, err error) {
+// Get reads with read, which works like Store.Get. If the batch ends at a held message, Get also returns that message.
+func (g *Guard) Get(read func(store.GetRequest) (*store.Batch, error), r store.GetRequest) (batch *store.Batch, held *store.Arrival, err error) {
 	var heldFor *selector
 	var skipped []skip
 	servedTags, servedRecord := r.MatchTags, r.MatchRecord
@@ -176,7 +176,7 @@ func (g *Guard) Get(s *store.Store, r store.GetRequest) (batch *store.Batch, hel
 		}
 		return served
 	}
-	if batch, err = s.Get(r); err != nil {
+	if batch, err = read(r); err != nil {
 		return nil, nil, err
 	}
 	if held != nil {

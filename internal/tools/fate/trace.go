@@ -36,8 +36,8 @@ func (t *Tracer) ownerOf(m *ask.Message) string {
 		return group
 	}
 	name, retry := strings.CutPrefix(topic, message.RetryPrefix)
-	if !retry {
-		return ""
+	if owner := message.RetryOwner(topic, m.Properties); owner != "" || !retry {
+		return owner
 	}
 	for _, r := range cmp.Or(t.Cluster.Topic(topic), &doctor.Topic{}).Readers {
 		if strings.HasPrefix(name, r.Group.Name) { // the name of a POP retry topic continues with the topic
