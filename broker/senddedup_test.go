@@ -237,8 +237,8 @@ func TestReusedMessageObjectIsStoredAfterOneRetry(t *testing.T) {
 	}
 	require.Equal(t, 1, strings.Count(f.journal.String(), "reuse one message object"))
 	scraped := scrapeOf(t, f.registry)
-	require.Len(t, scraped["rocketd_repeats_total"], 1)
-	require.Len(t, scraped["rocketd_repeats_stored_total"], 6)
+	require.Len(t, scraped["rocketd_dedup_duplicates_total"], 1)
+	require.Len(t, scraped["rocketd_dedup_possible_duplicates_stored_total"], 6)
 	status := string(f.must(protocol.GetBrokerRuntimeInfo, "", "").Body)
 	for _, line := range []string{`"dedupDuplicates":"1"`, `"repeatsTotal":"1"`, `"repeatsStoredTotal":"4"`, `"repeatWindowSeconds":"15"`} {
 		require.Contains(t, status, line)

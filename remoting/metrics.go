@@ -47,12 +47,12 @@ func (s *Server) newCollector() prometheus.Collector {
 	return collectors{
 		metrics.Value("rocketd_remoting_connections", "Open remoting connections.", s.open.Load),
 		metrics.Value("rocketd_remoting_connections_opened_total", "Connections accepted.", s.counts.opened.Load),
-		metrics.Value("rocketd_remoting_connections_turned_away_total", "Connections rejected by a connection limit.", s.cfg.Door.rejected.Load),
+		metrics.Value("rocketd_remoting_connections_rejected_total", "Connections rejected by a connection limit.", s.cfg.Door.rejected.Load),
 		metrics.Value("rocketd_remoting_bad_frames_total", "Connections closed because of an invalid frame or an unsupported protocol.", s.counts.badFrames.Load),
 		metrics.Value("rocketd_remoting_connections_expired_total", "Connections closed after an idle, read or write timeout.", s.counts.expired.Load),
 		metrics.Value("rocketd_remoting_read_stalls_total", "Times that reading from a connection was paused because too many bytes were pending (backpressure).", s.counts.stalls.Load),
 		metrics.Value("rocketd_remoting_request_memory_bytes", "Memory used by large requests and responses, counted against serverMaxRequestMemoryBytes.", s.memory.used.Load),
-		metrics.Value("rocketd_remoting_requests_without_room_total", "Requests rejected because serverMaxRequestMemoryBytes was exhausted.", s.counts.noMemory.Load),
+		metrics.Value("rocketd_remoting_memory_rejected_total", "Requests rejected because serverMaxRequestMemoryBytes was exhausted.", s.counts.noMemory.Load),
 		metrics.Value("rocketd_remoting_request_failures_total", "Requests that failed with an internal error.", s.mux.failures.Load),
 		metrics.Value("rocketd_remoting_handler_panics_total", "Handlers that panicked.", s.mux.panics.Load),
 		requestMetrics.Collector(nil, s.mux.collect),
@@ -68,8 +68,8 @@ func (s *Server) Collect(out chan<- prometheus.Metric) { s.collector.Collect(out
 
 var (
 	requestMetrics metrics.Table
-	laneBusy       = requestMetrics.Row("rocketd_remoting_lane_busy", "Requests in flight, by lane.", "lane")
-	laneRejected   = requestMetrics.Row("rocketd_remoting_lane_refused_total", "Requests rejected because their lane was full.", "lane")
+	laneBusy       = requestMetrics.Row("rocketd_remoting_lane_inflight_requests", "Requests in flight, by lane.", "lane")
+	laneRejected   = requestMetrics.Row("rocketd_remoting_lane_rejected_total", "Requests rejected because their lane was full.", "lane")
 	requestTimes   = requestMetrics.Row("rocketmq_rpc_latency_milliseconds", "Time from the arrival of a request to its response.",
 		"request_code", "response_code", "result", "is_long_polling", "protocol_type") // the labels of Apache RocketMQ
 )

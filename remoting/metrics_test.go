@@ -72,7 +72,7 @@ func TestRequestsAreCountedByOutcome(t *testing.T) {
 		}
 		return true
 	}, "all are counted")
-	require.Contains(t, got, "rocketd_remoting_lane_busy")
+	require.Contains(t, got, "rocketd_remoting_lane_inflight_requests")
 }
 
 // A consumer that disconnects during a long poll is not counted as a failure.

@@ -147,7 +147,7 @@ func TestCopiesThatHaveExpiredInTheTargetAreNotCopiedAgain(t *testing.T) {
 				r.kill()
 				r.start()
 				waitSync()
-				require.Equal(w, lost, r.metric("copied_total", orders))
+				require.Equal(w, lost, r.metric("replicated_total", orders))
 			})
 		})
 	}

@@ -16,12 +16,13 @@ var (
 	routeMetrics metrics.Table
 	lagMessages  = routeMetrics.Row("rocketd_route_lag_messages", "Messages in the source that are still to be copied.", "topic")
 	lagSeconds   = routeMetrics.Row("rocketd_route_lag_seconds", "Time between the oldest and the newest uncopied message, in the slowest queue.", "topic")
-	copied       = routeMetrics.Row("rocketd_route_copied_total", "Messages that this process has copied.", "topic")
+	copied       = routeMetrics.Row("rocketd_route_replicated_total", "Messages that this process has copied.", "topic")
 	copiedBytes  = routeMetrics.Row("rocketd_route_bytes_total", "Bytes that this process has copied, as stored in the source.", "topic")
-	skipped      = routeMetrics.Row("rocketd_route_left_out_total", "Messages skipped because they are copies themselves, or because the target rejected them.", "reason")
-	lost         = routeMetrics.Row("rocketd_route_lost_total", "Messages that the source has deleted before they were copied.")
-	queues       = routeMetrics.Row("rocketd_route_queues", "Queues that are being copied, that wait for their lock, or that a failure has stopped.", "state")
-	up           = routeMetrics.Row("rocketd_route_up", "1 if the NameServers of both clusters respond and both have all topics, else 0.")
+	skipped      = routeMetrics.Row("rocketd_route_skipped_total",
+		"Messages skipped because they are copies themselves, or because the target rejected them.", "reason")
+	lost   = routeMetrics.Row("rocketd_route_lost_total", "Messages that the source has deleted before they were copied.")
+	queues = routeMetrics.Row("rocketd_route_queues", "Queues that are being copied, that wait for their lock, or that a failure has stopped.", "state")
+	up     = routeMetrics.Row("rocketd_route_up", "1 if the NameServers of both clusters respond and both have all topics, else 0.")
 )
 
 // Collector returns the route's metrics, with the given labels and a label for the route's name.

@@ -96,7 +96,7 @@ func TestMessageWithInheritedMarkerIsCopied(t *testing.T) {
 		waitSync()
 		require.Equal(w, []string{"request", "reply"}, hz.bodies(0))
 		require.Equal(w, []string{"request", "reply"}, sh.bodies(0))
-		require.Equal(w, 1, back.metric("left_out_total", "copy"))
+		require.Equal(w, 1, back.metric("skipped_total", "copy"))
 	})
 }
 
@@ -112,7 +112,7 @@ func TestASecondProcessTakesOver(t *testing.T) {
 		first.stop()
 		hz.send(0, 10)
 		time.Sleep(3 * time.Second)
-		require.Equal(w, 10, second.metric("copied_total", orders))
+		require.Equal(w, 10, second.metric("replicated_total", orders))
 		first.start()
 		second.kill()
 		hz.send(0, 10)
@@ -137,7 +137,7 @@ func TestTargetDedupDropsDuplicateBatches(t *testing.T) {
 		waitSync()
 		sent := hz.send(0, 100)
 		waitSync()
-		require.Equal(w, 100, twin.metric("copied_total", orders))
+		require.Equal(w, 100, twin.metric("replicated_total", orders))
 		require.Equal(w, sent, sh.bodies(0))
 	})
 }
@@ -252,7 +252,7 @@ func TestAMessageThatIsTooLarge(t *testing.T) {
 		r = w.route(hz, sh, "refused=skip")
 		waitSync()
 		require.Equal(w, slices.Concat(before, after), sh.bodies(0))
-		require.Equal(w, 1, r.metric("left_out_total", "refused"))
+		require.Equal(w, 1, r.metric("skipped_total", "refused"))
 		waitSync()
 		skipped, _ := w.call(sh.nameServer, protocol.GetKVConfig, "namespace=ROUTE key=refused:hz:orders", "").Field("value")
 		require.Equal(w, "1", skipped)
@@ -409,7 +409,7 @@ func TestABacklogNeedsFewRoundTrips(t *testing.T) {
 		}
 		quick := w.route(hz, w.region("sh", 1), "start=earliest")
 		time.Sleep(30 * roundTrip)
-		require.Equal(w, 8000, quick.metric("copied_total", orders))
+		require.Equal(w, 8000, quick.metric("replicated_total", orders))
 		slow := w.route(hz, w.region("bj", 1), "start=earliest", "bytesPerSecond=200000")
 		time.Sleep(10 * time.Second)
 		require.InEpsilon(w, 2_000_000, slow.metric("bytes_total", orders), 0.15)

@@ -51,11 +51,12 @@ func (s *Store) metrics() []prometheus.Collector {
 		metrics.Value("rocketd_store_get_messages_total", "Messages returned by consume queue reads.", s.gets.messages.Load),
 		metrics.Value("rocketd_store_min_offset_bytes", "Start offset of the commit log.", s.log.minOffset),
 		metrics.Value("rocketd_store_deleted_files_total", "Commit log files deleted because they expired or to free disk space.", s.deletedFiles.Load),
-		metrics.Value("rocketd_store_rebuilt_units_total", "Corrupt consume queue entries rebuilt from the commit log.", s.healer.rebuiltEntries.Load),
-		metrics.Value("rocketd_store_lost_units_total", "Corrupt consume queue entries whose messages are missing from the commit log.", s.healer.lostEntries.Load),
+		metrics.Value("rocketd_store_rebuilt_queue_entries_total", "Corrupt consume queue entries rebuilt from the commit log.", s.healer.rebuiltEntries.Load),
+		metrics.Value("rocketd_store_lost_queue_entries_total",
+			"Corrupt consume queue entries whose messages are missing from the commit log.", s.healer.lostEntries.Load),
 		metrics.Value("rocketd_store_appended_offset_bytes", "End offset of the commit log.", s.log.appended.Load),
 		metrics.Value("rocketd_store_flushed_offset_bytes", "Offset up to which the commit log is fsynced.", s.log.flushed.Load),
-		metrics.Value("rocketd_store_tail_units", "Consume queue entries that are not yet written to their files.", s.tailEntries.Load),
+		metrics.Value("rocketd_store_unwritten_queue_entries", "Consume queue entries that are not yet written to their files.", s.tailEntries.Load),
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 var (
 	limitMetrics  metrics.Table
-	droppedSeries = limitMetrics.Row("rocketd_series_left_out", "Series dropped from this scrape because the metric exceeds metricsOtelCardinalityLimit.", "metric")
+	droppedSeries = limitMetrics.Row("rocketd_dropped_series", "Series dropped from this scrape because the metric exceeds metricsOtelCardinalityLimit.", "metric")
 )
 
 // limited is a Gatherer that keeps the first limit series of each metric. Series are sorted, so the choice is stable.
@@ -37,5 +37,5 @@ func (l limited) Gather() ([]*dto.MetricFamily, error) {
 		}
 	}))
 	own, ownErr := registry.Gather()
-	return metrics.WithStandardNames(append(families, own...)), errors.Join(err, ownErr)
+	return append(families, own...), errors.Join(err, ownErr)
 }

@@ -24,7 +24,7 @@ func TestTooManySeries(t *testing.T) {
 			continue
 		}
 		require.Equal(t, "a", families[0].Metric[0].Label[0].GetValue())
-		require.Equal(t, "rocketd_series_left_out", families[1].GetName())
+		require.Equal(t, "rocketd_dropped_series", families[1].GetName())
 		require.Equal(t, "x", families[1].Metric[0].Label[0].GetValue())
 		require.EqualValues(t, i-1, families[1].Metric[0].Gauge.GetValue())
 	}

@@ -89,7 +89,7 @@ func (v voterHealth) CheckInSync(context.Context) error {
 }
 
 func voterMetric(node *vote.Node, port string) prometheus.Collector {
-	return metrics.Value("rocketd_namesrv_votes", "1 if this NameServer can vote in the replica group's master election, else 0.", func() int {
+	return metrics.Value("rocketd_namesrv_can_vote", "1 if this NameServer can vote in the replica group's master election, else 0.", func() int {
 		if node.Votes() {
 			return 1
 		}

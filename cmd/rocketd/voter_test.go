@@ -79,7 +79,7 @@ func (c *voterFixture) votes() (sum float64) {
 	require.NoError(c.t, err)
 	for _, f := range families {
 		for _, m := range f.Metric {
-			if f.GetName() == "rocketd_namesrv_votes" {
+			if f.GetName() == "rocketd_namesrv_can_vote" {
 				sum += m.Gauge.GetValue()
 			}
 		}

@@ -68,12 +68,12 @@ func TestReplicationMetricsAndLogs(t *testing.T) {
 	const some = `[1-9].*`
 	awaitMetric(p.Broker, "rocketd_slave_in_sync", "0")
 	awaitMetric(p.Broker, "rocketd_slave_lag_bytes", some)
-	awaitMetric(p.slave, "rocketd_master_copied", "1")
-	awaitMetric(p.slave, "rocketd_master_ahead_bytes", some)
+	awaitMetric(p.slave, "rocketd_replication_connected", "1")
+	awaitMetric(p.slave, "rocketd_replication_lag_bytes", some)
 	awaitMetric(p.Broker, "rocketd_slave_lag_bytes", "0")
 	awaitMetric(p.Broker, "rocketd_slave_in_sync", "1")
 	awaitMetric(p.Broker, "rocketd_slaves", "1")
-	awaitMetric(p.slave, "rocketd_master_ahead_bytes", "0")
+	awaitMetric(p.slave, "rocketd_replication_lag_bytes", "0")
 
 	require.NoError(t, p.slave.Kill())
 	awaitMetric(p.Broker, "rocketd_slaves", "0")
@@ -81,7 +81,7 @@ func TestReplicationMetricsAndLogs(t *testing.T) {
 	const copying, away = "this slave connected to the master", "failed to replicate the commit log"
 	awaitConnection := func(n int) { // the metric changes before the lines are written
 		t.Helper()
-		awaitMetric(p.slave, "rocketd_master_copied", "1")
+		awaitMetric(p.slave, "rocketd_replication_connected", "1")
 		for home, line := range map[string]string{p.Home: copies, filepath.Join(p.Home, "slave"): copying} {
 			testkit.Eventually(t, func() bool { return strings.Count(fmt.Sprint(pairLines(t, home)), line) >= n }, line)
 		}
@@ -90,7 +90,7 @@ func TestReplicationMetricsAndLogs(t *testing.T) {
 	awaitConnection(2)
 	for i := range 2 {
 		require.NoError(t, p.Broker.Kill())
-		awaitMetric(p.slave, "rocketd_master_copied", "0")
+		awaitMetric(p.slave, "rocketd_replication_connected", "0")
 		require.NoError(t, p.Broker.Start())
 		awaitConnection(3 + i)
 	}

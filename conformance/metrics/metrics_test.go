@@ -191,7 +191,7 @@ func tables(java, rocketd map[string]*dto.MetricFamily) string {
 		if java[name] == nil {
 			into = &own
 		}
-		if strings.HasPrefix(name, "rocket") && !strings.HasPrefix(name, "rocketd_lite_") && !strings.HasPrefix(f.GetHelp(), "Deprecated:") { // those have their own tables
+		if strings.HasPrefix(name, "rocket") && !strings.HasPrefix(name, "rocketd_lite_") { // those have their own tables
 			_, _ = fmt.Fprintf(into, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), labels(f), f.GetHelp())
 		}
 	}

@@ -161,25 +161,26 @@ func (d *Service) Sweep() {
 
 var (
 	// Metrics declares the metrics that Collect reports.
-	Metrics       metrics.Table
-	repeatsTotal  = Metrics.Row("rocketd_repeats_total", "Duplicate sends that were acknowledged without being stored again.", "topic")
-	repeatsStored = Metrics.Row("rocketd_repeats_stored_total", "Possible duplicates that were stored because deduplication was not certain.", "reason")
-	windowReach   = Metrics.Row("rocketd_repeat_window_seconds", "The longest deduplication window of any topic, or less if duplicateMaxKeys limits it.")
-	windowKeys    = Metrics.Row("rocketd_repeat_window_keys", "Message ids in the deduplication windows of all topics.")
+	Metrics            metrics.Table
+	duplicatesTotal    = Metrics.Row("rocketd_dedup_duplicates_total", "Duplicate sends that were acknowledged without being stored again.", "topic")
+	possibleDuplicates = Metrics.Row("rocketd_dedup_possible_duplicates_stored_total",
+		"Possible duplicates that were stored because deduplication was not certain.", "reason")
+	windowReach = Metrics.Row("rocketd_dedup_window_seconds", "The longest deduplication window of any topic, or less if duplicateMaxKeys limits it.")
+	windowKeys  = Metrics.Row("rocketd_dedup_window_keys", "Message ids in the deduplication windows of all topics.")
 )
 
 // Collect reports the deduplication metrics.
 func (d *Service) Collect(s *metrics.Scrape) {
-	s.SendTally(repeatsTotal, &d.duplicates)
-	s.SendTally(repeatsStored, &d.uncertain)
+	s.SendTally(duplicatesTotal, &d.duplicates)
+	s.SendTally(possibleDuplicates, &d.uncertain)
 	for _, reason := range []repeat.Reason{repeat.Content, repeat.Connection, repeat.Reused, repeat.First, repeat.Peer, repeat.Ambiguous} {
-		s.SendZero(repeatsStored, string(reason))
+		s.SendZero(possibleDuplicates, string(reason))
 	}
 	cfg := d.Config()
 	topics, _ := d.Topics.All()
 	for name, topic := range topics {
 		if windowOf(cfg.DefaultSeconds, topic) > 0 {
-			s.SendZero(repeatsTotal, name)
+			s.SendZero(duplicatesTotal, name)
 		}
 	}
 	s.Send(windowReach, int64(d.Window.Reach(d.LongestWindow())))

@@ -36,7 +36,8 @@ var (
 	inflightMessages = lagMetrics.Row("rocketmq_consumer_inflight_messages", "Messages delivered to consumers but not yet committed or acknowledged.", lagLabels...)
 	readyMessages    = lagMetrics.Row("rocketmq_consumer_ready_messages", "Messages not yet delivered to a consumer.", lagLabels...)
 	queueingLatency  = lagMetrics.Row("rocketmq_consumer_queueing_latency_milliseconds", "Age of the oldest message not yet delivered to a consumer, 0 if there is none.", lagLabels...)
-	agesMissing      = lagMetrics.Row("rocketd_lag_ages_missing", "Queues left out of the latency metrics of this scrape because reading store times timed out.")
+	agesMissing      = lagMetrics.Row("rocketd_lag_latency_skipped_queues",
+		"Queues left out of the latency metrics of this scrape because reading store times timed out.")
 )
 
 // lagPosition identifies a group's committed offset in a queue or, if pulled is set, its pull offset.

@@ -190,7 +190,7 @@ var (
 	// Metrics declares the metrics that Collect reports.
 	Metrics       metrics.Table
 	limitExceeded = Metrics.Row("rocketd_limit_exceeded_total", "Requests that a rate limit rule rejected or delayed.", "limit", "rule")
-	limitHeld     = Metrics.Row("rocketd_limit_held_requests", "Requests over a rate limit that are currently delayed before being served or rejected.")
+	limitHeld     = Metrics.Row("rocketd_limit_delayed_requests", "Requests over a rate limit that are currently delayed before being served or rejected.")
 )
 
 // Collect reports the rate limit metrics.

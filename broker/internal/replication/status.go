@@ -20,8 +20,8 @@ var (
 	slavesConnected = Metrics.Row("rocketd_slaves", "On a master: the number of connected slaves.")
 	slaveLag        = Metrics.Row("rocketd_slave_lag_bytes", "On a master: bytes of the commit log that the slave has not acknowledged.", "slave")
 	slaveInSync     = Metrics.Row("rocketd_slave_in_sync", "On a master: 1 if the slave lags by at most haMaxGapNotInSync and replicates the metadata, else 0. With automatic failover: 1 if it is in the SyncStateSet.", "slave")
-	masterConnected = Metrics.Row("rocketd_master_copied", "On a slave: 1 while it replicates its master's commit log, else 0.")
-	masterAhead     = Metrics.Row("rocketd_master_ahead_bytes", "On a slave: bytes by which it lags behind the master's last known max offset.")
+	masterConnected = Metrics.Row("rocketd_replication_connected", "On a slave: 1 while it replicates its master's commit log, else 0.")
+	masterAhead     = Metrics.Row("rocketd_replication_lag_bytes", "On a slave: bytes by which it lags behind the master's last known max offset.")
 )
 
 // HAStatus handles GET_BROKER_HA_STATUS.
