@@ -16,7 +16,6 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
-	"rocketd/internal/model/diagnostics"
 )
 
 func doctorCommand() *command {
@@ -60,34 +59,22 @@ type diagnosis struct {
 	ReplicaGroups []replicaGroup     `json:"replicaGroups,omitempty"`
 }
 
-type finding struct {
-	Kind       string `json:"kind"`
-	Level      string `json:"level"`
-	Subject    string `json:"subject"`
-	What       string `json:"what"`
-	Evidence   string `json:"evidence"`
-	WayOut     string `json:"wayOut"`
-	Command    string `json:"command,omitempty"`
-	ID         string `json:"id"`
-	SinceMs    int64  `json:"sinceMs"`
-	ServerSide bool   `json:"serverSide"`
-
-	standardFinding
-}
-
-// standardFinding has the members that replace the deprecated id, kind, level, what and wayOut. Alerts have the same.
-type standardFinding struct {
+// typedResult is a finding, observation or note. Alerts have the same members.
+type typedResult struct {
 	FindingID string `json:"findingId"`
 	Type      string `json:"type"`
 	Severity  string `json:"severity"`
+	Subject   string `json:"subject"`
 	Summary   string `json:"summary"`
+	Evidence  string `json:"evidence"`
 	Advice    string `json:"advice"`
 }
 
-type typedResult struct {
-	standardFinding
-	Subject  string `json:"subject"`
-	Evidence string `json:"evidence"`
+type finding struct {
+	typedResult
+	Command    string `json:"command,omitempty"`
+	SinceMs    int64  `json:"sinceMs"`
+	ServerSide bool   `json:"serverSide"`
 }
 
 type proxyStatus struct {
@@ -101,13 +88,10 @@ func newDiagnosis(cluster *doctor.Snapshot, results []doctor.Finding, text func(
 	d := diagnosis{Findings: []finding{}, Results: []typedResult{}, Incomplete: cluster.Incomplete}
 	for _, f := range results {
 		severity := strings.ToLower(say.English.Text(f.Severity()))
-		standard := standardFinding{diagnostics.StandardID(f.ID), diagnostics.StandardID(f.Kind), severity, text(f.What), text(f.WayOut)}
-		d.Results = append(d.Results, typedResult{standard, text(f.Subject), text(f.Evidence)})
+		result := typedResult{f.ID, f.Kind, severity, text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut)}
+		d.Results = append(d.Results, result)
 		if f.Level != doctor.Fine {
-			d.Findings = append(d.Findings, finding{
-				f.Kind, f.Level.String(), text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut), text(f.Command), f.ID, f.Since.UnixMilli(), f.ServerSide,
-				standard,
-			})
+			d.Findings = append(d.Findings, finding{result, text(f.Command), f.Since.UnixMilli(), f.ServerSide})
 		}
 	}
 	for _, p := range cluster.Proxies {
@@ -116,21 +100,11 @@ func newDiagnosis(cluster *doctor.Snapshot, results []doctor.Finding, text func(
 	return d
 }
 
-// idText returns a finding's standard ID, followed by the deprecated one that scripts may search for.
-func idText(id string) string {
-	if standard := diagnostics.StandardID(id); standard != id {
-		return standard + " [deprecated: " + id + "]"
-	}
-	return id
-}
-
 type dismissal struct {
-	ID      string `json:"id"`
-	By      string `json:"by"`
-	AtMs    int64  `json:"atMs"`
-	UntilMs int64  `json:"untilMs,omitempty"`
-
 	FindingID string `json:"findingId"`
+	By        string `json:"by"`
+	AtMs      int64  `json:"atMs"`
+	UntilMs   int64  `json:"untilMs,omitempty"`
 }
 
 func runDoctor(s *session, o parsedOptions) (err error) {
@@ -188,9 +162,9 @@ func (s *session) printFindings(found []doctor.Finding, text func(any) string) {
 		if f.Command != "" {
 			s.printf("       $ %s\n", text(f.Command))
 		}
-		s.printf("       ID: %s\n", text(idText(f.ID)))
+		s.printf("       ID: %s\n", text(f.ID))
 		for _, other := range equal[1:] {
-			s.printf("       + %s: %s (%s)\n", text(other.Subject), text(other.What), text(idText(other.ID)))
+			s.printf("       + %s: %s (%s)\n", text(other.Subject), text(other.What), text(other.ID))
 		}
 		s.printf("\n")
 	}
@@ -200,7 +174,7 @@ func (s *session) printFindings(found []doctor.Finding, text func(any) string) {
 func describeDismissals(result *diagnosis, cluster *doctor.Snapshot) (dismissed []say.Phrase) {
 	result.Dismissed = []dismissal{}
 	for _, d := range cluster.Dismissed {
-		entry, line := dismissal{ID: d.ID, FindingID: diagnostics.StandardID(d.ID), By: d.By, AtMs: d.At.UnixMilli()}, say.T("{1}, by {2} at {3}", idText(d.ID), d.By, d.At)
+		entry, line := dismissal{FindingID: d.ID, By: d.By, AtMs: d.At.UnixMilli()}, say.T("{1}, by {2} at {3}", d.ID, d.By, d.At)
 		if !d.Until.IsZero() {
 			entry.UntilMs, line = d.Until.UnixMilli(), say.T("{1}, until {2}", line, d.Until)
 		}
@@ -223,18 +197,17 @@ func (s *session) changeDismissal(o parsedOptions, limits doctor.Thresholds) err
 	}
 	if id := o.text("undismiss"); o.has("undismiss") {
 		cluster := doctor.Diagnose(s.Asker, nil, limits)
-		i := slices.IndexFunc(cluster.Dismissed, func(d doctor.Dismissal) bool { return diagnostics.SameID(d.ID, id) })
-		if i < 0 {
+		if !slices.ContainsFunc(cluster.Dismissed, func(d doctor.Dismissal) bool { return d.ID == id }) {
 			return cmp.Or(cluster.NamesErr, fmt.Errorf("no dismissal has the ID %q: mqadmin doctor lists them", id))
 		}
-		if err := doctor.Undismiss(&s.Asker, cluster.Dismissed[i].ID); err != nil {
+		if err := doctor.Undismiss(&s.Asker, id); err != nil {
 			return err
 		}
 		s.printf("The dismissal of %s is undone.\n", say.English.Text(id))
 		return s.report(dismissalChange{id, false})
 	}
 	id, cluster := o.text("dismiss"), s.confirmedSnapshot(o, limits)
-	i := slices.IndexFunc(cluster.Findings, func(f doctor.Finding) bool { return diagnostics.SameID(f.ID, id) })
+	i := slices.IndexFunc(cluster.Findings, func(f doctor.Finding) bool { return f.ID == id })
 	if i < 0 {
 		return fmt.Errorf("no current finding has the ID %q: mqadmin doctor lists them", id)
 	}

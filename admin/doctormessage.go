@@ -15,7 +15,6 @@ import (
 	"rocketd/admin/ask"
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
-	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/tools/fate"
 	"rocketd/protocol/message"
 )
@@ -233,7 +232,7 @@ func (s *session) printOutcome(o fate.Outcome, text func(any) string) messageOut
 		s.printf("  %s\n", text(line))
 	}
 	for _, f := range o.Findings {
-		result.Findings = append(result.Findings, blockingFinding{diagnostics.StandardID(f.ID), strings.ToLower(say.English.Text(f.Level.Label())), text(f.What), text(f.WayOut)})
+		result.Findings = append(result.Findings, blockingFinding{f.ID, strings.ToLower(say.English.Text(f.Level.Label())), text(f.What), text(f.WayOut)})
 		s.printf("  %s  %s: %s\n    %s\n    %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut))
 	}
 	return result

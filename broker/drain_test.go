@@ -402,7 +402,7 @@ func TestDrainAsksEveryMasterWhoReadsATopic(t *testing.T) {
 
 		require.NoError(t, c.b.stop())
 		c.fails(drainQuickly, "waiting for a master of broker-b")
-		c.succeeds("doctor --strict --thresholds restart=1s --dismiss broker-silent/broker-b/10.0.0.8:10911")
+		c.succeeds("doctor --strict --thresholds restart=1s --dismiss broker-unavailable/broker-b/10.0.0.8:10911")
 		c.succeeds(drainQuickly)
 	})
 }

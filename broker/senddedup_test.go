@@ -240,7 +240,7 @@ func TestReusedMessageObjectIsStoredAfterOneRetry(t *testing.T) {
 	require.Len(t, scraped["rocketd_dedup_duplicates_total"], 1)
 	require.Len(t, scraped["rocketd_dedup_possible_duplicates_stored_total"], 6)
 	status := string(f.must(protocol.GetBrokerRuntimeInfo, "", "").Body)
-	for _, line := range []string{`"dedupDuplicates":"1"`, `"repeatsTotal":"1"`, `"repeatsStoredTotal":"4"`, `"repeatWindowSeconds":"15"`} {
+	for _, line := range []string{`"dedupDuplicates":"1"`, `"dedupPossibleDuplicatesStored":"4"`, `"dedupWindowSeconds":"15"`} {
 		require.Contains(t, status, line)
 	}
 }

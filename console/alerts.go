@@ -16,7 +16,6 @@ import (
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
 	"rocketd/internal/base/webhook"
-	"rocketd/internal/model/diagnostics"
 )
 
 const (
@@ -99,10 +98,9 @@ func (a *alerter) fire(s *doctor.Snapshot, f *doctor.Finding, group string) {
 	}
 	translate := a.language.Text
 	next := &alert{level: f.Level, isGroup: f.Group != nil, flapping: known != nil && (!open || known.flapping), Alert: webhook.Alert{
-		Status: webhook.Firing, ID: f.ID, Kind: f.Kind, Severity: strings.ToLower(say.English.Text(f.Level.Label())), Subject: f.Subject,
+		Status: webhook.Firing, ID: f.ID, Type: f.Kind, Severity: strings.ToLower(say.English.Text(f.Level.Label())), Subject: f.Subject,
 		Summary: translate(f.What), Evidence: translate(f.Evidence), Advice: translate(f.WayOut), StartsAt: f.Since.Truncate(time.Second),
-		FindingID: diagnostics.StandardID(f.ID), Type: diagnostics.StandardID(f.Kind), URL: f.Page,
-		Group: group, Name: translate(strings.TrimPrefix(f.ID, f.Kind+"/")),
+		URL: f.Page, Group: group, Name: translate(strings.TrimPrefix(f.ID, f.Kind+"/")),
 	}}
 	if open {
 		next.StartsAt = known.StartsAt
@@ -135,7 +133,7 @@ func (a *alerter) resolve(s *doctor.Snapshot, known *alert) {
 		known.absentSince = s.At
 	case s.At.Sub(known.absentSince) >= absentFor:
 		ended := known.Alert
-		ended.Status, ended.EndsAt, ended.Group = webhook.Resolved, known.absentSince.Truncate(time.Second), known.Kind
+		ended.Status, ended.EndsAt, ended.Group = webhook.Resolved, known.absentSince.Truncate(time.Second), known.Type
 		ended.Text = a.headline(say.T("Resolved"), known) + "\n" + a.language.Text(say.T("It lasted {1}.", ended.EndsAt.Sub(ended.StartsAt)))
 		if a.offer(ended) {
 			known.resolvedAt = s.At
@@ -154,11 +152,11 @@ func (a *alert) isHidden(s *doctor.Snapshot) bool {
 		return len(g.Silent) > 0 || g.Unasked
 	}
 	// the finding is itself about an unreachable server
-	if a.Kind == "broker-silent" || strings.HasPrefix(a.Kind, "names") {
+	if a.Type == "broker-unavailable" || a.Type == "all-nameservers-down" || strings.HasPrefix(a.Type, "names") {
 		return false
 	}
 	// users-differ, topics-differ and groups-differ depend on several masters
-	aboutBroker := !a.isGroup && s.Serving(a.Subject) != nil && !slices.Contains([]string{"users-differ", "topics-differ", "groups-differ"}, a.Kind)
+	aboutBroker := !a.isGroup && s.Serving(a.Subject) != nil && !slices.Contains([]string{"users-differ", "topics-differ", "groups-differ"}, a.Type)
 	return slices.ContainsFunc(s.Brokers, func(b *doctor.Broker) bool {
 		return b.Err != nil && (aboutBroker && b.Name == a.Subject || !aboutBroker && s.Serving(b.Name) == b)
 	})

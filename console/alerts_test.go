@@ -106,19 +106,21 @@ func TestAnUnreachableServerResolvesNothing(t *testing.T) {
 	c.billing.End = 5
 	c.run(t, time.Minute)
 	c.Brokers["a:1"].Down = true
-	require.Equal(t, []string{"firing critical broker-silent/broker-a/a:1"}, c.run(t, time.Hour))
+	require.Equal(t, []string{"firing critical broker-unavailable/broker-a/a:1"}, c.run(t, time.Hour))
 	c.Brokers["a:1"].Down, c.Brokers["b:1"].Down, c.billing.End = false, true, 0
-	require.ElementsMatch(t, []string{"resolved critical broker-silent/broker-a/a:1", "firing critical broker-silent/broker-b/b:1"},
+	require.ElementsMatch(t, []string{"resolved critical broker-unavailable/broker-a/a:1", "firing critical broker-unavailable/broker-b/b:1"},
 		c.run(t, time.Hour), "billing may have lag on broker-b")
 	c.Brokers["b:1"].Down = false
-	require.Equal(t, []string{"resolved critical broker-silent/broker-b/b:1", billingResolves}, c.run(t, time.Hour))
+	require.Equal(t, []string{"resolved critical broker-unavailable/broker-b/b:1", billingResolves}, c.run(t, time.Hour))
 }
 
 func TestDifferingUsersAreNotResolvedWhileTheOtherMasterIsDown(t *testing.T) {
 	c := newAlertingCluster(say.English)
-	c.alerter.alerts["users-differ/broker-b"] = &alert{Alert: webhook.Alert{ID: "users-differ/broker-b", Kind: "users-differ", Severity: "warning", Subject: "broker-b"}}
+	c.alerter.alerts["users-differ/broker-b"] = &alert{Alert: webhook.Alert{
+		ID: "users-differ/broker-b", Type: "users-differ", Severity: "warning", Subject: "broker-b",
+	}}
 	c.Brokers["a:1"].Down = true
-	require.Equal(t, []string{"firing critical broker-silent/broker-a/a:1"}, c.run(t, time.Hour))
+	require.Equal(t, []string{"firing critical broker-unavailable/broker-a/a:1"}, c.run(t, time.Hour))
 	c.Brokers["a:1"].Down = false
 	require.Contains(t, c.run(t, time.Hour), "resolved warning users-differ/broker-b")
 }

@@ -12,7 +12,6 @@ import (
 
 	"rocketd/admin/doctor"
 	"rocketd/admin/say"
-	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -104,7 +103,7 @@ func (rq *request) findingCard(f doctor.Finding) findingCard {
 }
 
 func (rq *request) findFinding(id string) (doctor.Finding, error) {
-	if at := slices.IndexFunc(rq.cluster.Findings, func(f doctor.Finding) bool { return diagnostics.SameID(f.ID, id) }); at >= 0 {
+	if at := slices.IndexFunc(rq.cluster.Findings, func(f doctor.Finding) bool { return f.ID == id }); at >= 0 {
 		return rq.cluster.Findings[at], nil
 	}
 	return doctor.Finding{}, reject(http.StatusNotFound, say.T("This finding is no longer reported."))
@@ -115,7 +114,7 @@ func (rq *request) missingBrokerID(b *doctor.Broker) string {
 	if b.Err == nil || b.Registered.Equal(rq.cluster.At) {
 		return ""
 	}
-	return "broker-silent/" + b.Name + "/" + b.Addr
+	return "broker-unavailable/" + b.Name + "/" + b.Addr
 }
 
 // dismissalDurations are the choices for how long to dismiss a finding, in the format of time.ParseDuration.
@@ -148,9 +147,9 @@ func (rq *request) planDismiss() (*plan, error) {
 	}
 	duration, _ := time.ParseDuration(chosen.Value) // cannot fail: the value is from dismissalDurations
 	p := &plan{title: say.T("Dismiss the finding about {1} ({2})", f.Subject, chosen.Text), back: "./"}
-	p.Findings, p.commands = []doctor.Finding{f}, []string{rq.command("doctor", "--dismiss", diagnostics.StandardID(f.ID))}
+	p.Findings, p.commands = []doctor.Finding{f}, []string{rq.command("doctor", "--dismiss", f.ID)}
 	if duration > 0 {
-		p.commands[0] = rq.command("doctor", "--dismiss", diagnostics.StandardID(f.ID), "--duration", chosen.Value)
+		p.commands[0] = rq.command("doctor", "--dismiss", f.ID, "--duration", chosen.Value)
 	}
 	if slices.ContainsFunc(rq.cluster.Brokers, func(b *doctor.Broker) bool { return rq.missingBrokerID(b) == f.ID }) {
 		if duration == 0 {
@@ -169,20 +168,18 @@ func (rq *request) planDismiss() (*plan, error) {
 }
 
 func (rq *request) planUndismiss() (*plan, error) {
-	id := diagnostics.StandardID(rq.form.Get("id"))
+	id := rq.form.Get("id")
 	if err := rq.authorize(rq.viewer, onCluster(protocol.Update)); err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(rq.cluster.Dismissed, func(d doctor.Dismissal) bool { return diagnostics.SameID(d.ID, id) })
-	if at < 0 {
+	if !slices.ContainsFunc(rq.cluster.Dismissed, func(d doctor.Dismissal) bool { return d.ID == id }) {
 		return nil, reject(http.StatusNotFound, say.T("This finding is not dismissed."))
 	}
-	stored := rq.cluster.Dismissed[at].ID
 	p := &plan{title: say.T("Report {1} again", id), back: "./", commands: []string{rq.command("doctor", "--undismiss", id)}}
 	p.execute = func(rq *request, o *outcome) error {
 		rq.Warn = func(err error) { o.notice(doctor.Watch, err) }
 		o.result = say.T("The change was applied.")
-		return doctor.Undismiss(&rq.Asker, stored)
+		return doctor.Undismiss(&rq.Asker, id)
 	}
 	return p, nil
 }
@@ -202,7 +199,7 @@ func (rq *request) dismissedTable() section {
 		if rq.mayChange() {
 			until.More = []cell{{Text: say.T("Undo…"), Plan: values("change", "undismiss", "id", d.ID)}}
 		}
-		r := row{Cells: []cell{text(diagnostics.StandardID(d.ID)), {Text: d.By, Note: d.At}, until}}
+		r := row{Cells: []cell{text(d.ID), {Text: d.By, Note: d.At}, until}}
 		if f := d.Finding; f != nil {
 			r.Cells[0] = cell{Text: f.Subject, Note: f.What, Link: f.Page}
 			occurring = append(occurring, r)

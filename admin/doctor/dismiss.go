@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"rocketd/admin/ask"
@@ -19,6 +20,34 @@ import (
 )
 
 const dismissalNamespace = "ROCKETD_DISMISSED"
+
+// storedTypes lists the types of findings that have another name in the keys of dismissals (docs/format/tables.md).
+var storedTypes = map[string]string{
+	"all-nameservers-down": "names-silent",
+	"broker-unavailable":   "broker-silent",
+	"no-producers":         "producers-gone",
+	"queue-stalled":        "stands-still",
+	"lag-high":             "lag-old",
+	"lag-growing":          "lag-grows",
+	"offset-out-of-range":  "offset-beyond",
+	"route-stalled":        "route-trouble",
+}
+
+// dismissalKey returns the key under which the NameServers store a finding's dismissal.
+func dismissalKey(id string) string {
+	kind, _, _ := strings.Cut(id, "/")
+	return cmp.Or(storedTypes[kind], kind) + id[len(kind):]
+}
+
+// dismissedID is the inverse of dismissalKey.
+func dismissedID(key string) string {
+	for kind, stored := range storedTypes {
+		if rest, ok := strings.CutPrefix(key, stored+"/"); ok {
+			return kind + "/" + rest
+		}
+	}
+	return key
+}
 
 // Dismissal hides the finding with the same ID, unless the finding becomes more severe. Dismissing the finding about a
 // missing Broker also marks that Broker as decommissioned: it is ignored until it registers again.
@@ -32,7 +61,7 @@ type Dismissal struct {
 	decommissions bool
 }
 
-// storedDismissal is a dismissal as the NameServers store it, under the finding's ID. If they differ, the latest wins.
+// storedDismissal is a dismissal as the NameServers store it, under its dismissalKey. If they differ, the latest wins.
 type storedDismissal struct {
 	By      string `json:"by,omitempty"`
 	AtMs    int64  `json:"atMs"`
@@ -55,7 +84,7 @@ func Dismiss(a *ask.Asker, f Finding, by string, duration time.Duration) error {
 
 // Undismiss undoes a dismissal.
 func Undismiss(a *ask.Asker, id string) error {
-	if a.CallAllNameServers(ask.Request(protocol.DeleteKVConfig, protocol.DeleteKVConfigHeader{Namespace: dismissalNamespace, Key: id})) == nil {
+	if a.CallAllNameServers(ask.Request(protocol.DeleteKVConfig, protocol.DeleteKVConfigHeader{Namespace: dismissalNamespace, Key: dismissalKey(id)})) == nil {
 		return nil
 	}
 	// a tombstone overrides copies that were not deleted
@@ -68,10 +97,11 @@ func storeDismissal(a *ask.Asker, id string, stored storedDismissal) error {
 	if err != nil {
 		return err
 	}
+	header := protocol.PutKVConfigHeader{Namespace: dismissalNamespace, Key: dismissalKey(id), Value: string(value)}
 	var rejected error
 	unreachable := ask.ErrNoNames()
 	for _, addr := range a.Names {
-		_, err := a.CallServer(addr, ask.Request(protocol.PutKVConfig, protocol.PutKVConfigHeader{Namespace: dismissalNamespace, Key: id, Value: string(value)}))
+		_, err := a.CallServer(addr, ask.Request(protocol.PutKVConfig, header))
 		switch {
 		case ask.CodeOf(err) >= 0:
 			rejected = errors.Join(rejected, err)
@@ -93,7 +123,8 @@ func (l *collector) readDismissals() {
 		if read = read || err == nil || ask.CodeOf(err) == protocol.QueryNotFound; err != nil {
 			continue
 		}
-		for id, value := range kv.Table {
+		for key, value := range kv.Table {
+			id := dismissedID(key)
 			var stored storedDismissal
 			if json.Unmarshal([]byte(value), &stored) == nil && stored.AtMs > latest[id].AtMs {
 				latest[id] = stored
@@ -131,7 +162,7 @@ func (s *Snapshot) dismissal(id string) *Dismissal {
 func (l *collector) dropDecommissioned() {
 	ended := map[string]bool{}
 	l.Brokers = slices.DeleteFunc(l.Brokers, func(b *Broker) bool {
-		d := l.dismissal(findingID("broker-silent", b.Name, b.Addr))
+		d := l.dismissal(findingID("broker-unavailable", b.Name, b.Addr))
 		if d == nil {
 			return false
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"rocketd/admin/say"
-	"rocketd/internal/model/diagnostics"
 )
 
 // Level is the severity of a finding.
@@ -89,7 +88,7 @@ func Sentences(results []Finding) (lines []say.Phrase) {
 	const maxEqual = 10
 	for _, equal := range GroupEqual(results) {
 		for _, f := range equal[:min(len(equal), maxEqual)] {
-			lines = append(lines, say.T("{1}: {2}. {3} {4} [{5}]", f.Subject, f.What, f.Evidence, f.WayOut, diagnostics.StandardID(f.Kind)))
+			lines = append(lines, say.T("{1}: {2}. {3} {4} [{5}]", f.Subject, f.What, f.Evidence, f.WayOut, f.Kind))
 		}
 		if len(equal) > maxEqual {
 			lines = append(lines, say.T("{1} more", len(equal)-maxEqual))

@@ -41,6 +41,10 @@ func (p *fixture) Call(ctx context.Context, addr string, req *protocol.Command) 
 		p.KV = map[string]string{key: value}
 		return &protocol.Command{}, nil
 	}
+	if key, _ := req.Field("key"); req.Code == protocol.DeleteKVConfig {
+		delete(p.KV, key)
+		return &protocol.Command{}, nil
+	}
 	return p.Cluster.Call(ctx, addr, req)
 }
 
@@ -81,13 +85,13 @@ func TestEachFaultRaisesItsFinding(t *testing.T) {
 		want string
 	}{
 		"healthy":        {func(*fixture, int64) {}, ""},
-		"no name server": {func(p *fixture, _ int64) { p.NamesDown = true }, "wrong names-silent"},
-		"all dead":       {func(p *fixture, _ int64) { clear(p.Brokers) }, "wrong broker-silent, wrong broker-silent"},
-		"dead master":    {func(p *fixture, _ int64) { delete(p.Brokers, "master:1") }, "watch broker-silent, wrong no-master"},
-		"dead slave":     {func(p *fixture, _ int64) { p.slave.Down = true }, "watch broker-silent, watch slave-missing"},
+		"no name server": {func(p *fixture, _ int64) { p.NamesDown = true }, "wrong all-nameservers-down"},
+		"all dead":       {func(p *fixture, _ int64) { clear(p.Brokers) }, "wrong broker-unavailable, wrong broker-unavailable"},
+		"dead master":    {func(p *fixture, _ int64) { delete(p.Brokers, "master:1") }, "watch broker-unavailable, wrong no-master"},
+		"dead slave":     {func(p *fixture, _ int64) { p.slave.Down = true }, "watch broker-unavailable, watch slave-missing"},
 		"restarts":       {func(p *fixture, m int64) { p.master.Down = m%2 == 0 }, ""},
 		"new address":    {func(p *fixture, _ int64) { delete(p.Brokers, "master:1"); p.Brokers["pod:1"] = p.master }, ""},
-		"elected again":  {func(p *fixture, _ int64) { delete(p.Brokers, "master:1"); p.slave.ID = 0 }, "watch broker-silent, watch slave-missing"},
+		"elected again":  {func(p *fixture, _ int64) { delete(p.Brokers, "master:1"); p.slave.ID = 0 }, "watch broker-unavailable, watch slave-missing"},
 		"voter missing":  {func(p *fixture, _ int64) { p.master.Config = "electionVoters=1@a:1;2@b:1;3@c:1" }, "watch slave-missing"},
 		"names vote":     {func(p *fixture, _ int64) { p.master.Config = "electionVoters=1@a:1;2@b:1; 0@names:1" }, ""},
 		"unregistered":   {func(p *fixture, _ int64) { p.master.Unregistered = true }, "wrong unregistered"},
@@ -130,15 +134,15 @@ func TestEachFaultRaisesItsFinding(t *testing.T) {
 		"left when done": {func(p *fixture, _ int64) { p.group.Clients = nil }, ""},
 		// Brokers do not know the consumers that are connected to a Java Proxy.
 		"read unseen": {func(p *fixture, m int64) { p.group.Clients = nil; behind(p, 10*m+1, 10*m+5, time.Second) }, ""},
-		"slow unseen": {func(p *fixture, m int64) { p.group.Clients = nil; behind(p, m+1, 10*m+5, time.Hour) }, "watch lag-grows"},
+		"slow unseen": {func(p *fixture, m int64) { p.group.Clients = nil; behind(p, m+1, 10*m+5, time.Hour) }, "watch lag-growing"},
 		// Java Brokers keep reporting the offsets that a group had before it switched to broadcasting.
 		"broadcasts":     {func(p *fixture, m int64) { p.group.Model = protocol.Broadcasting; behind(p, 3, 10+m, time.Hour) }, ""},
-		"beyond the end": {func(p *fixture, _ int64) { p.group.Clients = nil; behind(p, 9, 5, 0) }, "watch offset-beyond"},
+		"beyond the end": {func(p *fixture, _ int64) { p.group.Clients = nil; behind(p, 9, 5, 0) }, "watch offset-out-of-range"},
 		"very fast":      {func(p *fixture, m int64) { behind(p, m+1, m, 0) }, ""},
-		"stuck":          {func(p *fixture, m int64) { behind(p, 3, 10+m, time.Hour) }, "wrong stands-still"},
+		"stuck":          {func(p *fixture, m int64) { behind(p, 3, 10+m, time.Hour) }, "wrong queue-stalled"},
 		"catches up":     {func(p *fixture, m int64) { behind(p, m, 1000, 9*time.Minute) }, ""},
-		"far behind":     {func(p *fixture, m int64) { behind(p, m, 1000, time.Hour) }, "watch lag-old"},
-		"falls back":     {func(p *fixture, m int64) { behind(p, m, 10*m, time.Hour) }, "watch lag-grows"},
+		"far behind":     {func(p *fixture, m int64) { behind(p, m, 1000, time.Hour) }, "watch lag-high"},
+		"falls back":     {func(p *fixture, m int64) { behind(p, m, 10*m, time.Hour) }, "watch lag-growing"},
 		"gets busier":    {func(p *fixture, m int64) { behind(p, m, 10*m, time.Second) }, ""},
 		"other tags":     {func(p *fixture, _ int64) { p.group.Clients = []string{"one A", "two B"} }, "wrong subscriptions-differ"},
 		"tags in turn":   {func(p *fixture, _ int64) { p.group.Clients = []string{"one A B", "two B A"} }, ""},
@@ -209,7 +213,7 @@ func TestTheManualListsTheRules(t *testing.T) {
 	for i, rules := range [][]rule{criticalRules, warningRules, observationRules, noteRules} {
 		table += fmt.Sprintf("| **%s** | | |\n", []string{"Critical", "Warning", "Observation", "Note"}[i])
 		for _, r := range rules {
-			table += fmt.Sprintf("| `%s` | %s | %s |\n", diagnostics.StandardID(r.kind), r.meaning, r.advice)
+			table += fmt.Sprintf("| `%s` | %s | %s |\n", r.kind, r.meaning, r.advice)
 		}
 	}
 	manual, err := os.ReadFile(path)
@@ -258,7 +262,7 @@ func TestFindingKeepsItsIdentityWhileItLasts(t *testing.T) {
 			kinds[f.Kind] = true
 		}
 	}
-	require.Equal(t, map[string]bool{"lag-old": true, "lag-grows": true}, kinds)
+	require.Equal(t, map[string]bool{"lag-high": true, "lag-growing": true}, kinds)
 }
 
 func TestDismissedFindingReturnsWhenItBecomesCritical(t *testing.T) {

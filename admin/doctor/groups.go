@@ -100,7 +100,7 @@ func lagOld(s *Snapshot, g *Group) *Finding {
 	for _, q := range g.Behind {
 		if g.slow && q.seen == nil || q.moved && q.Oldest-q.Unmoved >= s.limits.LagAge {
 			return &Finding{
-				Kind: "lag-old", Level: Watch, What: say.T("lag of {1}, and {2} behind", g.Lag, g.Oldest), Evidence: g.lagEvidence(),
+				Kind: "lag-high", Level: Watch, What: say.T("lag of {1}, and {2} behind", g.Lag, g.Oldest), Evidence: g.lagEvidence(),
 				WayOut: addConsumers(), Command: say.Command("consumerStatus", "-g", g.Name),
 			}
 		}
@@ -117,7 +117,7 @@ func lagGrows(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Kind: "lag-grows", Level: Watch, What: say.T("lag of {1}, and growing", g.Lag),
+		Kind: "lag-growing", Level: Watch, What: say.T("lag of {1}, and growing", g.Lag),
 		Evidence: say.T("{1} ago the lag was {2}. {3}", s.At.Sub(time.Unix(c[0].Second, 0)), c[0].Value, g.lagEvidence()),
 		WayOut:   addConsumers(), Command: say.Command("consumerStatus", "-g", g.Name),
 	}

@@ -19,10 +19,10 @@ func TestFirstCheckDistinguishesSlowFromHungConsumers(t *testing.T) {
 		want   string
 	}{
 		"30 s per message, 9 minutes behind":  {9 * time.Minute, 0.03, ""},
-		"30 s per message, 11 minutes behind": {11 * time.Minute, 0.03, "watch lag-old"},
-		"30 s per message, an hour behind":    {time.Hour, 0.03, "watch lag-old"},
-		"all threads hang":                    {time.Hour, 0, "wrong stands-still"},
-		"one message hangs in each queue":     {time.Hour, 0.5, "wrong stands-still"},
+		"30 s per message, 11 minutes behind": {11 * time.Minute, 0.03, "watch lag-high"},
+		"30 s per message, an hour behind":    {time.Hour, 0.03, "watch lag-high"},
+		"all threads hang":                    {time.Hour, 0, "wrong queue-stalled"},
+		"one message hangs in each queue":     {time.Hour, 0.5, "wrong queue-stalled"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newFixture()
@@ -33,7 +33,7 @@ func TestFirstCheckDistinguishesSlowFromHungConsumers(t *testing.T) {
 			require.Equal(t, c.want, p.diagnose(time.Second))
 			if c.want != "" {
 				p.diagnose(15 * time.Minute)
-				require.Equal(t, "wrong stands-still", p.diagnose(time.Second), "offsets that are observed not to move are stalled")
+				require.Equal(t, "wrong queue-stalled", p.diagnose(time.Second), "offsets that are observed not to move are stalled")
 			}
 		})
 	}

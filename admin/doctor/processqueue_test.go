@@ -56,7 +56,7 @@ func TestAJavaConsumersStatusNamesTheCauseOfAStall(t *testing.T) {
 				c.properties, c.queue, c.idle.Milliseconds(), c.rates, dump)}}
 			p.diagnose(0)
 			p.diagnose(12 * time.Second)
-			require.Equal(t, c.want+" stands-still", p.diagnose(time.Second))
+			require.Equal(t, c.want+" queue-stalled", p.diagnose(time.Second))
 			f := p.last.Findings[0]
 			require.Contains(t, say.English.Text(say.List{f.What, f.Evidence, f.WayOut}), c.says)
 			require.Equal(t, c.skip, f.Group.Behind[protocol.MessageQueue{Topic: "billing", BrokerName: "a"}].BlockedByMessage())

@@ -21,6 +21,6 @@ func TestRouteLagAndErrorsAreReported(t *testing.T) {
 	route.Oldest = time.Minute
 	require.Equal(t, "wrong route-behind", found())
 	route.Offset, p.KV["trouble:sh:orders"] = 10, "too large"
-	require.Equal(t, "wrong route-trouble", found())
+	require.Equal(t, "wrong route-stalled", found())
 	require.Equal(t, []Incoming{{"sh", "orders", "too large"}}, p.last.Incoming)
 }

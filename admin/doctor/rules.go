@@ -6,11 +6,11 @@ package doctor
 
 // criticalRules have findings that can be critical. Within each list, causes precede their symptoms.
 var criticalRules = []rule{
-	newRule("names-silent", "No NameServer responds", "Start one, or correct `namesrvAddr`", cluster(nameServersDown)),
+	newRule("all-nameservers-down", "No NameServer responds", "Start one, or correct `namesrvAddr`", cluster(nameServersDown)),
 	newRule("nameserver-incomplete", "A NameServer lacks a Broker", "Complete that Broker's `namesrvAddr`", nameServers(nameServerLacksBrokers)),
 	newRule("registration-rejected", "A Broker cannot register", "Correct its name or credentials", rejectionsFound),
 	newRule("no-brokers", "No Broker is registered", "Start one", cluster(noBrokers)),
-	newRule("broker-silent", "A Broker is missing or unresponsive", "Start or decommission it", allBrokers(brokerDown)),
+	newRule("broker-unavailable", "A Broker is missing or unresponsive", "Start or decommission it", allBrokers(brokerDown)),
 	newRule("proxy-unavailable", "A Proxy is silent for 30 s, or the last has stopped", "Start one", proxies(proxyDown)),
 	newRule("store-lost", "A master restarted without its messages in the last hour", "Restore its volume", brokers(storeLost)),
 	newRule("advertised-address", "A Broker's address does not reach it", "Correct `brokerIP1`", brokers(addressUnreachable)),
@@ -24,13 +24,13 @@ var criticalRules = []rule{
 	newRule("archive-failing", "The archive fails, or blocks retention", "Fix the quoted error", brokers(archiveFailing)),
 	newRule("archive-damaged", "Objects are missing or damaged", "Restore them", brokers(archiveDamaged)),
 	newRule("archive-lost", "A full disk deleted unarchived messages", "Add space", brokers(archiveLost)),
-	newRule("route-trouble", "An inbound route reports errors", "Fix the quoted error", cluster(routeErrors)),
+	newRule("route-stalled", "An inbound route reports errors", "Fix the quoted error", cluster(routeErrors)),
 	newRule("route-behind", "Messages wait for their route", "Check `rocketd route status`", groups(routeBehind)),
 	newRule("topic-read-only", "A topic accepts no sends", "Make it writable", topicsReadOnly),
 	newRule("sends-failing", "A server rejects sends", "Fix the named cause", sendsFailing),
 	newRule("connections-rejected", "A port rejects connections", "Correct the port, TLS or limit", rejectionsFound),
 	newRule("requests-rejected", "A server rejects other requests", "Fix the named cause", rejectionsFound, pastRejections),
-	newRule("producers-gone", "Transaction checks find no producer", "Start one", brokers(producersGone)),
+	newRule("no-producers", "Transaction checks find no producer", "Start one", brokers(producersGone)),
 	newRule("transactions-contradicted", "A transaction was both committed and rolled back", "Reconcile your data", anomalies(transactionsContradicted)),
 	newRule("messages-discarded", "Messages were [discarded](#discarded-messages)", "Fix the cause, and resend", routeSkips, (*Snapshot).discardFindings),
 	newRule("consumption-blocked", "A server keeps a group from reading", "Change the named setting", unknownGroupsBlocked, groups(notConsuming)),
@@ -41,7 +41,7 @@ var criticalRules = []rule{
 	newRule("retries-stranded", "An ordered group has POP retries", "Consume them unordered", groups(retriesStranded)),
 	newRule("no-consumers", "A group has lag, but no consumer", "Start one", groups(notConsuming)),
 	newRule("consumers-failing", "Most deliveries fail", "Check the consumers' logs", groups(consumersFailing)),
-	newRule("stands-still", "Connected consumers make no progress", "Fix the [cause](#causes-of-a-stalled-queue)", groups(queuesStalled, broadcastStalled)),
+	newRule("queue-stalled", "Connected consumers make no progress", "Fix the [cause](#causes-of-a-stalled-queue)", groups(queuesStalled, broadcastStalled)),
 }
 
 // warningRules have findings that are never critical.
@@ -70,7 +70,7 @@ var warningRules = []rule{
 	newRule("topic-missing", "Clients request an unknown topic", "Create it", topicsMissing),
 	newRule("wrong-topic", "A subscribed topic is missing or misspelled", "Correct the name", groups(wrongTopic)),
 	newRule("transactions-undecided", "Checks leave transactions open", "Fix the transaction listener", transactions(transactionsUndecided)),
-	newRule("offset-beyond", "An offset exceeds its queue", "Reset it", groups(offsetBeyond)),
+	newRule("offset-out-of-range", "An offset exceeds its queue", "Reset it", groups(offsetBeyond)),
 	newRule("listeners-differ", "A group mixes orderly and concurrent listeners", "Use one kind", groups(listenersDiffer)),
 	newRule("namespaces-differ", "A group mixes `namespaceV2` values", "Use separate names", groups(namespacesDiffer)),
 	newRule("allocation-differs", "Consumers divide the queues differently", "Use one strategy", groups(allocationDiffers)),
@@ -80,8 +80,8 @@ var warningRules = []rule{
 	newRule("retry-topic-shared", "Two groups share a retry topic", "Set `enableRetryTopicV2`", groups(retryTopicShared)),
 	newRule("dead-letters", "A group has new dead letters", "Resend them", groups(newDeadLetters)),
 	newRule("topic-unread", "No group reads an active topic", "Start a consumer", topicsUnread),
-	newRule("lag-old", "Messages wait longer than *lagAge*", "Add consumers", groups(lagging)),
-	newRule("lag-grows", "The console saw 10 minutes of growing lag", "Add consumers", groups(lagging)),
+	newRule("lag-high", "Messages wait longer than *lagAge*", "Add consumers", groups(lagging)),
+	newRule("lag-growing", "The console saw 10 minutes of growing lag", "Add consumers", groups(lagging)),
 }
 
 // observationRules raise no alert.
@@ -118,13 +118,13 @@ var noteRules = []rule{
 
 // causesOf lists, for a type, the types that explain it if they have the same subject.
 var causesOf = map[string][]string{
-	"no-master":         {"broker-silent"},
-	"slave-missing":     {"broker-silent"},
+	"no-master":         {"broker-unavailable"},
+	"slave-missing":     {"broker-unavailable"},
 	"no-consumers":      {"requests-rejected"},
 	"consumers-failing": {"acks-late", "requests-rejected"},
-	"stands-still":      {"acks-late", "allocation-differs", "rebalancing", "requests-rejected"},
+	"queue-stalled":     {"acks-late", "allocation-differs", "rebalancing", "requests-rejected"},
 	"deliveries-failed": {"acks-late", "consumers-failing"},
-	"messages-waiting":  {"stands-still", "lag-old", "lag-grows", "consumption-blocked", "consumers-failing", "subscriptions-differ", "retries-stranded"},
+	"messages-waiting":  {"queue-stalled", "lag-high", "lag-growing", "consumption-blocked", "consumers-failing", "subscriptions-differ", "retries-stranded"},
 	"messages-filtered": {"matches-nothing", "subscriptions-differ"},
 	"uneven-load":       {"same-client-id", "subscriptions-differ", "models-differ", "allocation-differs"},
 	"group-unused":      {"consumption-blocked", "requests-rejected"},

@@ -48,9 +48,10 @@ func TestWebhookIsCalledWithoutAViewer(t *testing.T) {
 			return regexp.MustCompile(pattern).MatchString(bodies.String())
 		})
 	}
-	await(`"status":"firing","findingId":"no-consumers/billing","type":"no-consumers","id":"no-consumers/billing","kind":"no-consumers","severity":"critical","subject":"billing","summary":"lag of 1, and no consumer`)
+	await(`"status":"firing","findingId":"no-consumers/billing","type":"no-consumers","severity":"critical",` +
+		`"subject":"billing","summary":"lag of 1, and no consumer`)
 	s.commit("billing", "orders", 0, 1)
-	await(`"status":"resolved",.*"id":"no-consumers/billing".*"endsAt"`)
+	await(`"status":"resolved","findingId":"no-consumers/billing".*"endsAt"`)
 	require.Equal(t, 2, strings.Count(bodies.String(), `"status"`))
 }
 

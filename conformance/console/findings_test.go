@@ -45,14 +45,13 @@ func TestAMissingBrokerCanBeDecommissioned(t *testing.T) {
 	require.NotContains(t, s.await("", "Could not be checked .*broker-b").text, "Nothing is wrong")
 	s.await("brokers", "Decommission", `NameServers Address State \S+ online`).press("Decommission").says(200, "^Decommission broker-b").confirm().says(200, "is dismissed")
 	s.await("", "^Nothing is wrong", "1 of 1", "broker-unavailable/broker-b")
-	for _, kind := range []string{"broker-unavailable", "broker-silent"} {
-		id := kind + "/broker-b/" + second.Addr
-		_, undone := s.mqadmin("", "doctor --undismiss "+id)
-		out, _ := s.mqadmin("", "doctor --thresholds restart=1s -o json")
-		require.Regexp(t, `(?s)"advice".*"findingId":"broker-unavailable/.*"id":"broker-silent/.*"level":"wrong".*"severity":"critical".*"type":"broker-unavailable"`, out)
-		_, dismissed := s.mqadmin("", "doctor --thresholds restart=1s --dismiss "+id)
-		require.Equal(t, []int{0, 0}, []int{undone, dismissed}, id)
-	}
+	id := "broker-unavailable/broker-b/" + second.Addr
+	_, undone := s.mqadmin("", "doctor --undismiss "+id)
+	out, _ := s.mqadmin("", "doctor --thresholds restart=1s -o json")
+	require.Regexp(t, `(?s)"advice".*"findingId":"broker-unavailable/.*"severity":"critical".*"type":"broker-unavailable"`, out)
+	require.NotRegexp(t, `"(id|kind|level|what|wayOut)":`, out)
+	_, dismissed := s.mqadmin("", "doctor --thresholds restart=1s --dismiss "+id)
+	require.Equal(t, []int{0, 0}, []int{undone, dismissed})
 	s.await("", "^Nothing is wrong", "1 of 1")
 	s.post("plan", "change=topic&create=true&name=orders&broker=broker-a").confirm().says(200, applied)
 }

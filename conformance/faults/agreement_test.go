@@ -52,12 +52,12 @@ type site struct {
 func (c *cluster) startConsole() {
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var body struct {
-			Alerts []struct{ Status, ID, Severity, Subject string }
+			Alerts []struct{ Status, FindingID, Severity, Subject string }
 		}
 		require.NoError(c.t, json.NewDecoder(r.Body).Decode(&body))
 		for _, a := range body.Alerts {
 			if a.Status == "firing" {
-				c.site.alerts.Store(a.ID, finding{ID: a.ID, Subject: a.Subject, Level: map[string]string{"critical": critical, "warning": warning}[a.Severity]})
+				c.site.alerts.Store(a.FindingID, finding{ID: a.FindingID, Subject: a.Subject, Severity: a.Severity})
 			}
 		}
 	}))
@@ -94,7 +94,7 @@ func (c *cluster) page(path string) string {
 
 var findingCard = regexp.MustCompile(`(?s)<li class="(wrong|watch)">.*?<bdi>(.*?)</bdi>(.*?)"dismiss\?id=([^"]+)"`)
 
-// consoleFindings reads the first two pages of the overview, at most once a second. What has the whole text of a card.
+// consoleFindings reads the first two pages of the overview, at most once a second. Summary has the whole text of a card.
 func (c *cluster) consoleFindings() []finding {
 	c.site.mu.Lock()
 	defer c.site.mu.Unlock()
@@ -102,7 +102,8 @@ func (c *cluster) consoleFindings() []finding {
 		c.site.cards = nil
 		for _, card := range findingCard.FindAllStringSubmatch(c.page("?page=0")+c.page("?page=1"), -1) {
 			id, _ := url.QueryUnescape(card[4])
-			c.site.cards = append(c.site.cards, finding{ID: id, Level: card[1], Subject: card[2], What: card[3]})
+			severity := map[string]string{"wrong": critical, "watch": warning}[card[1]]
+			c.site.cards = append(c.site.cards, finding{ID: id, Severity: severity, Subject: card[2], Summary: card[3]})
 		}
 		c.site.read = time.Now()
 	}
@@ -121,7 +122,7 @@ func (s *scene) levels(findings []finding, id string) map[string]string {
 	levels := map[string]string{}
 	for _, f := range findings {
 		if s.cluster.t == s.t || f.ID == id || f.Subject == s.topic || f.Subject == s.group {
-			levels[f.ID] = f.Level
+			levels[f.ID] = f.Severity
 		}
 	}
 	return levels
@@ -131,7 +132,7 @@ func (s *scene) levels(findings []finding, id string) map[string]string {
 // and console must come to the same findings.
 func (s *scene) requireAgreement(found finding, cause string) {
 	await(s.t, "the cause in the console", func() bool {
-		return slices.ContainsFunc(s.consoleFindings(), func(f finding) bool { return f.ID == found.ID && strings.Contains(f.What, cause) })
+		return slices.ContainsFunc(s.consoleFindings(), func(f finding) bool { return f.ID == found.ID && strings.Contains(f.Summary, cause) })
 	})
 	await(s.t, "an alert with the console's severity", func() bool {
 		shown, fired := s.levels(s.consoleFindings(), found.ID)[found.ID], s.levels(s.alerts(), found.ID)[found.ID]

@@ -223,8 +223,9 @@ func (c *cluster) mqadmin(args ...string) (stdout, stderr string, code int) {
 }
 
 type finding struct {
-	ID, Kind, Level, Subject, What, Evidence, WayOut string
-	ServerSide                                       bool
+	ID                                                 string `json:"findingId"`
+	Type, Severity, Subject, Summary, Evidence, Advice string
+	ServerSide                                         bool
 }
 
 type diagnosis struct {
@@ -234,7 +235,7 @@ type diagnosis struct {
 	Results            []struct{ Type, Severity, Subject, Summary, Evidence, Advice string }
 	Proxies            []struct{ Online bool }
 	Incomplete         bool
-	Dismissed          []struct{ ID, By string }
+	Dismissed          []struct{ FindingID, By string }
 
 	exitCode int
 }

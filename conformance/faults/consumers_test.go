@@ -40,11 +40,12 @@ var consumerFaults = []fault{
 		s.send(1)
 		s.simpleConsumer(1, 10*time.Second, acknowledge)
 	}},
-	{name: "no consumer is assigned a Broker's queues", source: "apache/rocketmq#1668", want: "stands-still/GROUP", level: critical, says: "no consumer is assigned", inject: func(s *scene) {
-		s.create("", "")
-		s.send(1)
-		s.pushConsumer(everything, succeed, consumer.WithStrategy(consumer.AllocateByConfig(nil)))
-	}},
+	{name: "no consumer is assigned a Broker's queues", source: "apache/rocketmq#1668",
+		want: "queue-stalled/GROUP", level: critical, says: "no consumer is assigned", inject: func(s *scene) {
+			s.create("", "")
+			s.send(1)
+			s.pushConsumer(everything, succeed, consumer.WithStrategy(consumer.AllocateByConfig(nil)))
+		}},
 	{name: "a group without a retry queue fails messages", want: "messages-discarded/GROUP/no-retry-queue", level: critical, says: "retryQueueNums=0", inject: func(s *scene) {
 		s.create("", "-q 0")
 		s.commit(0)
@@ -110,14 +111,14 @@ var consumerFaults = []fault{
 		s.commit(0)
 		s.send(4)
 	}},
-	{name: "a listener hangs", want: "stands-still/GROUP", level: critical, says: "offset 0", inject: func(s *scene) {
+	{name: "a listener hangs", want: "queue-stalled/GROUP", level: critical, says: "offset 0", inject: func(s *scene) {
 		s.create("", "")
 		s.commit(0)
 		s.send(4)
 		l, _ := s.hang()
 		s.pushConsumer(everything, l)
 	}},
-	{name: "a listener has hung for 16 minutes (default thresholds)", want: "stands-still/GROUP", level: critical, says: "16 min", inject: func(s *scene) {
+	{name: "a listener has hung for 16 minutes (default thresholds)", want: "queue-stalled/GROUP", level: critical, says: "16 min", inject: func(s *scene) {
 		s.alone(defaultThresholds)
 		s.create("", "")
 		s.commit(0)
@@ -200,7 +201,7 @@ var consumerFaults = []fault{
 		s.create("-a +message.type=FIFO", "")
 		s.consumeWithBacklog()
 	}},
-	{name: "an offset is beyond the end of its queue", want: "offset-beyond/GROUP", level: warning, inject: func(s *scene) {
+	{name: "an offset is beyond the end of its queue", want: "offset-out-of-range/GROUP", level: warning, inject: func(s *scene) {
 		s.create("", "")
 		s.send(1)
 		s.commit(50)

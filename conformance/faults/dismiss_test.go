@@ -34,7 +34,7 @@ func TestDismissalIsAuditedSurvivesRestartsAndCanBeUndone(t *testing.T) {
 	d := s.diagnose(t)
 	require.Empty(t, d.Findings)
 	require.Zero(t, d.exitCode)
-	require.Equal(t, []struct{ ID, By string }{{id, "operator"}}, d.Dismissed)
+	require.Equal(t, []struct{ FindingID, By string }{{id, "operator"}}, d.Dismissed)
 
 	second.stop() // it keeps its copy of the dismissal, which must not come back
 	s.run("doctor --undismiss " + id)
@@ -64,7 +64,7 @@ func TestDecommissionedBrokerIsIgnoredUntilItReturns(t *testing.T) {
 	s.alone(shortThresholds)
 	slave := s.addBroker("broker-a", slaveKeys...)
 	slave.stop()
-	missing, d := s.awaitFinding("broker-silent/broker-a/", warning)
+	missing, d := s.awaitFinding("broker-unavailable/broker-a/", warning)
 	require.Len(t, d.Findings, 2, "and slave-missing")
 	s.run("doctor --thresholds " + shortThresholds + " --dismiss " + missing.ID)
 	require.True(t, strings.HasPrefix(s.run("doctor"), "Nothing is wrong\nChecked:\n"))

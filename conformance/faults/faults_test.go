@@ -39,7 +39,7 @@ type fault struct {
 	inject func(s *scene)
 }
 
-const critical, warning = "wrong", "watch"
+const critical, warning = "critical", "warning"
 
 func newScene(t *testing.T, c *cluster) *scene {
 	return &scene{cluster: c, t: t, topic: uniqueName("topic"), group: uniqueName("group")}
@@ -56,7 +56,7 @@ func (s *scene) awaitFindingThatSays(id, level, text string) (finding, diagnosis
 	for began := time.Now(); ; {
 		d := s.diagnose(s.t)
 		if i := slices.IndexFunc(d.Findings, func(f finding) bool {
-			return strings.HasPrefix(f.ID, id) && f.Level == level && strings.Contains(f.What+" "+f.Evidence+" "+f.WayOut, text)
+			return strings.HasPrefix(f.ID, id) && f.Severity == level && strings.Contains(f.Summary+" "+f.Evidence+" "+f.Advice, text)
 		}); i >= 0 {
 			return d.Findings[i], d
 		}
@@ -91,9 +91,9 @@ func TestEachFaultIsDiagnosed(t *testing.T) {
 			injected := time.Now()
 			found, d := s.awaitFindingThatSays(f.want, f.level, f.says)
 			label := map[string]string{critical: "Critical", warning: "Warning"}[f.level]
-			rows[i] = fmt.Sprintf("| %s | %s `%s` | %.0f | %s |\n", f.name, label, found.Kind, time.Since(injected).Seconds(), f.source)
-			if found.Kind == "stands-still" {
-				require.Equal(t, f.skip, strings.Contains(found.WayOut, "skip"), found.WayOut)
+			rows[i] = fmt.Sprintf("| %s | %s `%s` | %.0f | %s |\n", f.name, label, found.Type, time.Since(injected).Seconds(), f.source)
+			if found.Type == "queue-stalled" {
+				require.Equal(t, f.skip, strings.Contains(found.Advice, "skip"), found.Advice)
 			}
 			require.Equal(t, f.serverSide, found.ServerSide)
 			if f.level == critical {
@@ -101,7 +101,7 @@ func TestEachFaultIsDiagnosed(t *testing.T) {
 			}
 			for _, other := range d.Findings {
 				if f.serverSide && other.Subject == s.group {
-					require.NotContains(t, other.WayOut, "skip", "the cause is on the server")
+					require.NotContains(t, other.Advice, "skip", "the cause is on the server")
 				}
 			}
 			s.requireAgreement(found, f.says)

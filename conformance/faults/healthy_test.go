@@ -34,7 +34,7 @@ const sensitiveThresholds = "messageAge=5s,stall=2s,failureDuration=4s,timerDela
 func (s *scene) requireHealthy() diagnosis {
 	d := s.diagnose(s.t)
 	require.Empty(s.t, slices.DeleteFunc(slices.Clone(d.Findings), func(f finding) bool {
-		return strings.HasSuffix(f.Subject, "x") && f.Subject != s.topic && f.Subject != s.group || f.Kind == s.warns && f.Level == warning
+		return (strings.HasSuffix(f.Subject, "x") && f.Subject != s.topic && f.Subject != s.group) || (f.Type == s.warns && f.Severity == warning)
 	}))
 	return d
 }
@@ -73,11 +73,11 @@ var workloads = map[string]func(s *scene){
 		s.send(4)
 		await(s.t, "the listener", working)
 		s.clock.Advance(14 * time.Minute)
-		s.warns = "stands-still"
-		s.awaitFinding("stands-still/GROUP", warning)
+		s.warns = "queue-stalled"
+		s.awaitFinding("queue-stalled/GROUP", warning)
 	},
 	"a gRPC consumer works on a long job while its other queues wait": func(s *scene) {
-		s.warns = "stands-still"
+		s.warns = "queue-stalled"
 		s.create("-r 4 -w 4", "")
 		s.commit(0)
 		s.simpleConsumer(1, 10*time.Minute, func(ctx context.Context) bool { <-ctx.Done(); return true })
@@ -152,7 +152,7 @@ var workloads = map[string]func(s *scene){
 		await(s.t, "some messages", done(10))
 	},
 	"a gRPC consumer misses every fourth acknowledgement": func(s *scene) {
-		s.warns = "stands-still"
+		s.warns = "queue-stalled"
 		s.create("", "")
 		s.commit(0)
 		var received atomic.Int64

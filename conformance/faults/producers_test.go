@@ -95,7 +95,7 @@ var producerFaults = []fault{
 		_, err := s.producerWith(earlyCommit{checked.Done(), markChecked}).SendMessageInTransaction(s.t.Context(), s.message())
 		require.NoError(s.t, err)
 	}},
-	{name: "a producer exits with an open transaction", want: "producers-gone/broker-a", level: critical, inject: func(s *scene) {
+	{name: "a producer exits with an open transaction", want: "no-producers/broker-a", level: critical, inject: func(s *scene) {
 		s.alone(shortThresholds, "transactionCheckInterval=1000", "transactionTimeOut=500")
 		s.create("", "")
 		p := s.transactionProducer(primitive.UnknowState)

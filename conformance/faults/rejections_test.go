@@ -132,11 +132,13 @@ var rejectionFaults = []fault{
 		s.alone(shortThresholds)
 		s.keepCalling(s.names[0], protocol.RegisterBroker, "brokerName=broker-a brokerAddr=127.0.0.1:1 clusterName=DefaultCluster haServerAddr=127.0.0.1:2 brokerId=0", "")
 	}},
-	{name: "a Broker advertises an unreachable address", source: "apache/rocketmq#3440", want: "broker-silent/broker-b/", level: critical, says: "brokerIP1", inject: func(s *scene) {
-		s.alone(shortThresholds)
-		closed, _ := s.freeAddr()
-		s.keepCalling(s.names[0], protocol.RegisterBroker, "brokerName=broker-b clusterName=DefaultCluster brokerId=0 haServerAddr="+closed+" brokerAddr="+closed, "")
-	}},
+	{name: "a Broker advertises an unreachable address", source: "apache/rocketmq#3440",
+		want: "broker-unavailable/broker-b/", level: critical, says: "brokerIP1", inject: func(s *scene) {
+			s.alone(shortThresholds)
+			closed, _ := s.freeAddr()
+			s.keepCalling(s.names[0], protocol.RegisterBroker,
+				"brokerName=broker-b clusterName=DefaultCluster brokerId=0 haServerAddr="+closed+" brokerAddr="+closed, "")
+		}},
 	{name: "a client sends heartbeats without credentials", want: "requests-rejected/broker-a/heartbeat/acl", level: warning, says: "127.0.0.1", inject: func(s *scene) {
 		s.withACL()
 		s.keepCalling(s.master, protocol.HeartBeat, "", `{"clientID":"app"}`)

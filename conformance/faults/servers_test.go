@@ -77,10 +77,11 @@ var serverFaults = []fault{
 		require.NoError(s.t, err)
 		s.clock.Advance(time.Minute)
 	}},
-	{name: "kill -9 one of two masters (default thresholds)", want: "broker-silent/broker-b/", level: critical, says: "does not respond", inject: func(s *scene) {
-		c := s.processes()
-		require.NoError(s.t, s.added(c.AddMaster(target.Binary, "broker-b", nil)).Kill())
-	}},
+	{name: "kill -9 one of two masters (default thresholds)",
+		want: "broker-unavailable/broker-b/", level: critical, says: "does not respond", inject: func(s *scene) {
+			c := s.processes()
+			require.NoError(s.t, s.added(c.AddMaster(target.Binary, "broker-b", nil)).Kill())
+		}},
 	{name: "kill -9 a slave (default thresholds)", want: "slave-missing/broker-a", level: warning, says: "0 of 1", inject: func(s *scene) {
 		c := s.processes()
 		require.NoError(s.t, s.added(c.AddSlave(target.Binary, nil)).Kill())
@@ -90,11 +91,11 @@ var serverFaults = []fault{
 		s.added(c.AddSlave(target.Binary, nil))
 		require.NoError(s.t, c.Broker.Kill())
 	}},
-	{name: "a master is shut down and not started again", want: "broker-silent/broker-b/", level: critical, inject: func(s *scene) {
+	{name: "a master is shut down and not started again", want: "broker-unavailable/broker-b/", level: critical, inject: func(s *scene) {
 		s.alone(shortThresholds)
 		s.addBroker("broker-b").stop()
 	}},
-	{name: "a master stops while its NameServer is down", want: "broker-silent/broker-a/", level: critical, inject: func(s *scene) {
+	{name: "a master stops while its NameServer is down", want: "broker-unavailable/broker-a/", level: critical, inject: func(s *scene) {
 		s.cluster = newCluster(s.t, shortThresholds)
 		ns := s.addNameServer()
 		b := s.addBroker("broker-a")
@@ -109,7 +110,7 @@ var serverFaults = []fault{
 		s.addBroker("broker-a")
 		ns.stop()
 	}},
-	{name: "all NameServers are down", want: "names-silent/", level: critical, inject: func(s *scene) {
+	{name: "all NameServers are down", want: "all-nameservers-down/", level: critical, inject: func(s *scene) {
 		s.cluster = newCluster(s.t, defaultThresholds)
 		s.addNameServer().stop()
 	}},

@@ -63,7 +63,7 @@ func subscribesTo(expression, level, says string) fault {
 }
 
 const (
-	stalled    = "stands-still/GROUP"
+	stalled    = "queue-stalled/GROUP"
 	minSampled = 5
 )
 

@@ -201,6 +201,5 @@ func (d *Service) RuntimeStats() map[string]string {
 	seconds, keys, duplicates, stored := fmt.Sprint(d.Window.Reach(configured)), fmt.Sprint(d.Window.Sweep()), sum(&d.duplicates), sum(&d.uncertain)
 	return map[string]string{
 		"dedupWindowSeconds": seconds, "dedupWindowKeys": keys, "dedupDuplicates": duplicates, "dedupPossibleDuplicatesStored": stored,
-		"repeatWindowSeconds": seconds, "repeatWindowKeys": keys, "repeatsTotal": duplicates, "repeatsStoredTotal": stored, // deprecated names
 	}
 }

@@ -118,7 +118,7 @@ add_group() {
 remove_group() {
 	upgrade
 	kubectl wait --for delete pod -l rocketd/group=broker-b --timeout 5m
-	test "$(mqadmin doctor | grep -c 'broker-silent/broker-b/.*, by ')" = 3
+	test "$(mqadmin doctor | grep -c 'broker-unavailable/broker-b/.*, by ')" = 3
 	helm test mq
 }
 

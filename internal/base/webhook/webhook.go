@@ -48,19 +48,17 @@ const (
 
 // Alert reports that a problem found by the doctor's health checks began or ended. Its JSON is in docs/reference/console.md.
 type Alert struct {
-	Status    string    `json:"status"`
-	FindingID string    `json:"findingId"`
-	Type      string    `json:"type"`
-	ID        string    `json:"id"`       // FindingID with the released name of the type
-	Kind      string    `json:"kind"`     // the released name of Type
-	Severity  string    `json:"severity"` // critical or warning
-	Subject   string    `json:"subject"`
-	Summary   string    `json:"summary"`
-	Evidence  string    `json:"evidence"`
-	Advice    string    `json:"advice"`
-	StartsAt  time.Time `json:"startsAt"`
-	EndsAt    time.Time `json:"endsAt,omitzero"`
-	URL       string    `json:"url,omitempty"` // the console page with the details; Offer makes it absolute
+	Status   string    `json:"status"`
+	ID       string    `json:"findingId"`
+	Type     string    `json:"type"`
+	Severity string    `json:"severity"` // critical or warning
+	Subject  string    `json:"subject"`
+	Summary  string    `json:"summary"`
+	Evidence string    `json:"evidence"`
+	Advice   string    `json:"advice"`
+	StartsAt time.Time `json:"startsAt"`
+	EndsAt   time.Time `json:"endsAt,omitzero"`
+	URL      string    `json:"url,omitempty"` // the console page with the details; Offer makes it absolute
 
 	// For the chat formats: the alert as plain text, a key that equal alerts share, and the name by which it is listed among those.
 	Text, Group, Name string `json:"-"`
@@ -154,7 +152,7 @@ func (s *Sender) link(page string) string {
 // Test sends a test alert at once, without retries. The same request resolves it, so that no receiver keeps it open.
 func (s *Sender) Test(ctx context.Context, text string) error {
 	firing := Alert{
-		Status: Firing, FindingID: "test", Type: "test", ID: "test", Kind: "test", Severity: "warning", Subject: s.cfg.Source, Summary: text,
+		Status: Firing, ID: "test", Type: "test", Severity: "warning", Subject: s.cfg.Source, Summary: text,
 		StartsAt: s.clock.Now().Truncate(time.Second), URL: s.link(""), Text: text,
 	}
 	resolved := firing

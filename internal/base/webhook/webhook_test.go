@@ -70,7 +70,7 @@ func newMock(t *testing.T, format, secret string, responses ...string) *mock {
 }
 
 var stalled = Alert{
-	Status: Firing, FindingID: "queue-stalled/billing", Type: "queue-stalled", ID: "stands-still/billing", Kind: "stands-still",
+	Status: Firing, ID: "queue-stalled/billing", Type: "queue-stalled",
 	Severity: "critical", Subject: "billing", Summary: "is stalled", Evidence: "e", Advice: "a",
 	StartsAt: time.Unix(1_800_000_000, 0).UTC(), Text: "billing is stalled",
 }
@@ -83,8 +83,8 @@ var successes = map[string]string{JSON: "204 ", DingTalk: dingTalkOK, WeCom: din
 func TestRequestOfEachFormat(t *testing.T) {
 	const text = `"rocketd Shop (10.0.0.1:10911)\n\nbilling is stalled"`
 	for _, c := range []struct{ format, secret, query, body string }{
-		{JSON, "", "", `{"cluster":"Shop","source":"10.0.0.1:10911","alerts":[{"status":"firing","id":"stands-still/billing","kind":"stands-still",
-			"findingId":"queue-stalled/billing","type":"queue-stalled",			"severity":"critical","subject":"billing","summary":"is stalled","evidence":"e","advice":"a","startsAt":"2027-01-15T08:00:00Z"}]}`},
+		{JSON, "", "", `{"cluster":"Shop","source":"10.0.0.1:10911","alerts":[{"status":"firing","findingId":"queue-stalled/billing","type":"queue-stalled",
+			"severity":"critical","subject":"billing","summary":"is stalled","evidence":"e","advice":"a","startsAt":"2027-01-15T08:00:00Z"}]}`},
 		{DingTalk, "", "", `{"msgtype":"text","text":{"content":` + text + `},"at":{"isAtAll":false}}`},
 		{DingTalk, "SECexample", "&sign=bYCSrn7bSFe3pfd2rP3tHyveJwKuPXsPsZYaXE7VhxA%3D&timestamp=1800000001000", `{"msgtype":"text","text":{"content":` + text + `},"at":{"isAtAll":false}}`},
 		{WeCom, "", "", `{"msgtype":"text","text":{"content":` + text + `}}`},

@@ -223,7 +223,7 @@ func (t *Tracer) storeNote(m *ask.Message) any {
 		copies := slices.DeleteFunc(slices.Clone(b.Slaves.HAConnectionInfo), func(c protocol.HAConnection) bool { return c.SlaveAckOffset < m.PhyOffset+int64(m.StoreSize) })
 		notes = append(notes, say.T("replicated to {1} {1|slave|slaves}", len(copies)))
 	}
-	if b.Number("repeatsTotal") > 0 {
+	if b.Number("dedupDuplicates") > 0 {
 		topic, err := ask.Decode[protocol.TopicConfig](t.Asker.CallBroker(b.Addr, ask.Request(protocol.GetTopicConfig, protocol.GetTopicConfigHeader{Topic: m.Topic})))
 		if err == nil {
 			if seconds := number(cmp.Or(topic.Attributes["duplicate.window.seconds"], t.brokers[b.Name]().config["duplicateWindowSeconds"])); seconds > 0 {

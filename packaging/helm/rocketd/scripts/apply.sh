@@ -42,7 +42,7 @@ decommission() {
 	local id=1
 	while [ -n "$(replicas_of "$1")" ]; do sleep 2; done
 	sleep 2
-	while mqadmin --strict doctor --thresholds restart=1s --dismiss "broker-silent/$1/$NAME-$1-$id.$DOMAIN:10911"; do id=$((id + 1)); done
+	while mqadmin --strict doctor --thresholds restart=1s --dismiss "broker-unavailable/$1/$NAME-$1-$id.$DOMAIN:10911"; do id=$((id + 1)); done
 }
 
 joined=$(field "$state" data.groups)
