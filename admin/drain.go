@@ -16,6 +16,7 @@ import (
 
 	"rocketd/admin/ask"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/version"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -158,9 +159,6 @@ func (d *drainSession) round() error {
 	if d.Drained = true; len(d.Abandoned) > 0 {
 		d.printLines("Abandoned:\n" + listRemaining(d.Abandoned, len(d.Abandoned)))
 	}
-	if r.Stored == nil {
-		d.warn(fmt.Errorf("%s runs a release before 0.3.0, so reserved messages and groups that only other Brokers know were not checked", d.BrokerName))
-	}
 	d.printf("%s is drained, and can be removed.\n", d.BrokerName)
 	return nil
 }
@@ -185,6 +183,9 @@ func (d *drainSession) query() (string, *diagnostics.DrainReport, error) {
 	}
 	if r.BrokerName == "" {
 		return "", nil, finalError{fmt.Errorf("%s at %s cannot report its pending messages: it runs Apache RocketMQ or an earlier release of rocketd", d.BrokerName, addr)}
+	}
+	if r.Stored == nil { // its report would omit reserved messages, and the groups that only other Brokers know
+		return "", nil, finalError{version.RejectPeer(d.BrokerName)}
 	}
 	if r.BrokerName != d.BrokerName {
 		return "", nil, fmt.Errorf("its address %s now belongs to %s", addr, r.BrokerName)

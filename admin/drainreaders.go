@@ -78,7 +78,7 @@ func (d *drainSession) remoteReaders(topics []string) (map[string][]string, erro
 	return all, nil
 }
 
-// readersAt returns the consumer groups on one master. Java and releases before 0.3.0 are queried topic by topic.
+// readersAt returns the consumer groups on one master. A Java master is queried topic by topic.
 func (d *drainSession) readersAt(name, addr string, topics []string) (map[string][]string, error) {
 	switch r, err := d.fetchReport(addr, diagnostics.DrainReaders); {
 	case ask.CodeOf(err) == protocol.SystemError: // a Java Broker without messages fails this request

@@ -76,6 +76,20 @@ func TestAMasterWithoutCredentialsRestoresPasswordsFromItsSlave(t *testing.T) {
 	})
 }
 
+// A master before 0.3.0 does not sign its request, and would take masked passwords for a complete restore.
+func TestASlaveRejectsTheRestoreOfAMasterThatIsTooOld(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p, _ := newPairWithUser(t, dialerHost)
+		conn, err := p.network.Dial(t.Context(), "tcp", "slave:10911")
+		require.NoError(t, err)
+		master := &testConn{Raw: remotingtest.NewRaw(t, conn), t: t}
+		resp := master.call(protocol.AuthListUser, "rocketdReplica=true", "")
+		require.Equal(t, protocol.SystemBusy, resp.Code)
+		require.Contains(t, resp.Remark, "the master runs a release of rocketd before")
+		require.Empty(t, resp.Body)
+	})
+}
+
 func (p *virtualPair) createUser(name string) *protocol.Command {
 	resp, err := p.master.Handle(p.t.Context(), &fakePeer{id: 1}, remotingtest.Request(protocol.AuthCreateUser, "username="+name, `{"password":"pw"}`))
 	require.NoError(p.t, err)

@@ -138,7 +138,6 @@ func TestAPromotionRecreatesOnlyTheCopiedTopicsThatTheOtherSlaveHas(t *testing.T
 	}{
 		{name: "a slave of rocketd"},
 		{name: "a slave of Java", noTombstones: true},
-		{name: "an earlier release", isOld: true},
 		{name: "Java", noTombstones: true, isOld: true, outage: time.Minute},
 	} {
 		t.Run(source.name, func(t *testing.T) {
@@ -276,25 +275,6 @@ func TestAPromotionAfterARollbackToJavaRecreatesNoOldTopic(t *testing.T) {
 		time.Sleep(syncTime)
 		require.NoError(p.t, p.slave.stop())
 		p.master = p.run(p.slaveDisk, func(*Config) {})
-		p.requireTopic("Deleted", protocol.TopicNotExist)
-	})
-}
-
-func TestAPromotionAfterARollbackToAnEarlierReleaseRecreatesNoOldTopic(t *testing.T) {
-	forSmallAndLargeTables(t, func(p *virtualPair) {
-		const file = "/store/config/slaves.json"
-		require.NoError(p.t, p.slave.stop())
-		p.rejected.Store(protocol.GetAllTopicConfig) // a start that does not get to replicate
-		p.runSlave()
-		unchanged, err := vfs.ReadFile(p.slaveDisk, file)
-		require.NoError(p.t, err)
-		p.rejected.Store(0)
-		p.send("Deleted", 1)
-		time.Sleep(syncTime)
-		p.deleteTopic("Deleted")
-		require.NoError(p.t, p.slave.stop())
-		require.NoError(p.t, vfs.WriteFile(p.slaveDisk, file, unchanged))
-		p.promoteAfter(time.Hour)
 		p.requireTopic("Deleted", protocol.TopicNotExist)
 	})
 }

@@ -58,7 +58,7 @@ func TestASlaveThatDoesNotNameItsHAConnectionIsInSyncWhileItRequestsMetadata(t *
 	for kind, request := range map[string]struct {
 		code int32
 		body string
-	}{"Java": {protocol.GetAllConsumerOffset, ""}, "earlier release": {protocol.ExchangeBrokerHAInfo, `{"brokerId":2}`}} {
+	}{"Java": {protocol.GetAllConsumerOffset, ""}, "without its HA address": {protocol.ExchangeBrokerHAInfo, `{"brokerId":2}`}} {
 		t.Run(kind, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
 				p := newVirtualPair(t)

@@ -88,8 +88,7 @@ func readSecret(key, value string) (secret, warning string) {
 			}
 			switch secret = value[start:end]; {
 			case isAccount(key) && strings.Map(plain, secret) != secret:
-				warning = key + ": full-width and invisible characters are used as written. Release 95b2084 replaced them: " +
-					"if it has created this user, write the ASCII form, which is what the Brokers have stored"
+				warning = key + ": full-width and invisible characters are used as written; if the Brokers have stored the ASCII form, write that"
 			case secret != value:
 				warning = key + ": the text around the JSON object is ignored"
 			}

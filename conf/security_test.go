@@ -130,13 +130,12 @@ func TestSecretsAreNeverCorrected(t *testing.T) {
 	}
 }
 
-// Release 95b2084 replaced full-width characters and no-break spaces in the whole value, and stored the result as a user.
-func TestAccountsThatAnEarlierReleaseCorrected(t *testing.T) {
+func TestAccountsWithFullWidthCharacters(t *testing.T) {
 	const ascii = `{"username":"root", "password":"hunter2!"}`
 	for written, c := range map[string]struct{ want, warning string }{
 		`{"username"："root"， "password"："hunter2!"}`:                   {ascii, "not valid JSON as written"},
 		"{\"username\":\"root\",\u00a0\"password\":\"hunter2!\"} # me": {ascii, "not valid JSON as written"},
-		`{"username":"root", "password":"hunter2！"}`:                   {`{"username":"root", "password":"hunter2！"}`, "write the ASCII form"},
+		`{"username":"root", "password":"hunter2！"}`:                   {`{"username":"root", "password":"hunter2！"}`, "are used as written"},
 	} {
 		var cfg secureConfig
 		report, err := Load(mustWrite(t, "initAuthenticationUser="+written), &cfg)

@@ -98,7 +98,7 @@ func (rq *request) archiveSections() []section {
 	return []section{s}
 }
 
-// rocketdVersion returns the version and commit of a rocketd Broker, or "" for Apache RocketMQ and rocketd 0.1.0.
+// rocketdVersion returns the version and commit of a rocketd Broker, or "" for Apache RocketMQ.
 func rocketdVersion(b *doctor.Broker) string { return b.Status[diagnostics.VersionField] }
 
 // versionCell names a Broker's implementation and version. brokerVersionDesc alone does not: rocketd reports there the
@@ -106,9 +106,6 @@ func rocketdVersion(b *doctor.Broker) string { return b.Status[diagnostics.Versi
 func versionCell(b *doctor.Broker) cell {
 	if number, build, _ := strings.Cut(rocketdVersion(b), ", "); number != "" {
 		return cell{Text: "rocketd " + number, Note: build}
-	}
-	if isRocketd(b.Config) {
-		return text("rocketd 0.1.0")
 	}
 	return cell{Text: "Apache RocketMQ " + strings.ReplaceAll(strings.TrimPrefix(b.Status["brokerVersionDesc"], "V"), "_", "."), Note: "Java"}
 }

@@ -57,7 +57,7 @@ func (h *history) usable(p brokerHistory) bool {
 	}
 	switch {
 	case ask.CodeOf(p.err) == protocol.RequestCodeNotSupported:
-		h.notes = append(h.notes, say.T("{1} is not included: it records no history (Java Broker or older rocketd).", name))
+		h.notes = append(h.notes, say.T("{1} is not included: it records no history (Java Broker).", name))
 	case p.err != nil:
 		h.notes = append(h.notes, say.T("{1} is not included: {2}", name, p.err))
 	case p.OverLimit:

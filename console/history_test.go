@@ -79,7 +79,7 @@ func TestMissingHistoryIsAGapOrNamed(t *testing.T) {
 		"down is not included: connection refused",
 		"full is not included: it records at most 10,000 active topics and 10,000 active groups.",
 		"hostile is not included: invalid response",
-		"java is not included: it records no history (Java Broker or older rocketd).",
+		"java is not included: it records no history (Java Broker).",
 		"No data before " + at(0) + ": history begins when a Broker starts.",
 		"restarted has no data from " + at(0) + " to " + at(20) + ".",
 		"suspended has no data from " + at(10) + " to " + at(20) + ".",

@@ -41,7 +41,7 @@ type InnerConfig struct {
 	InnerLinkPlainAddresses string `conf:"innerLinkPlainAddresses,static"`
 }
 
-// DefaultInnerConfig returns the defaults, which interoperate with Java Brokers and earlier releases.
+// DefaultInnerConfig returns the defaults, which interoperate with Java Brokers.
 func DefaultInnerConfig() InnerConfig { return InnerConfig{InnerLinkMode: Plain} }
 
 // ErrStranger is wrapped by the error of a connection that fails the TLS or credentials check of innerLinkMode.

@@ -26,7 +26,7 @@ var errCredentials = errors.New("the peer has different innerClientAuthenticatio
 // proofs returns the HMACs with which the dialing and the accepting end prove that they have the credentials.
 func proofs(secure *tls.Conn, account remoting.Credentials) (caller, callee []byte, err error) {
 	if err := secure.Handshake(); err != nil {
-		return nil, nil, fmt.Errorf("TLS handshake failed (add Java Brokers and earlier releases to innerLinkPlainAddresses): %w", err)
+		return nil, nil, fmt.Errorf("TLS handshake failed (add Java Brokers to innerLinkPlainAddresses): %w", err)
 	}
 	state := secure.ConnectionState()
 	material, err := state.ExportKeyingMaterial(proofLabel, nil, 2*sha256.Size)

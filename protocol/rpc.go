@@ -33,7 +33,7 @@ const (
 	// supports RegisterBrokerHeader.AllTopics.
 	ExtPartialRegistration = "partialRegistration"
 	// ExtDeletedTopics is a rocketd extension. In a partial registration it is a JSON list of the topics that the Broker
-	// has deleted. A NameServer that has applied it responds with the same field.
+	// has deleted. The NameServer responds with the same field, or a Broker of 0.3.0 would register all topics.
 	ExtDeletedTopics = "deletedTopics"
 
 	// The following are rocketd extensions of controller mode. In a heartbeat, the first two identify the newest record

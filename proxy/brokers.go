@@ -18,7 +18,6 @@ import (
 	"rocketd/access"
 	"rocketd/certs"
 	"rocketd/compat"
-	"rocketd/internal/cluster/clientrelay"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
@@ -190,9 +189,6 @@ func request[T any](ctx context.Context, c *client, broker string, code int32, h
 	req := &protocol.Command{Code: code, Language: who.language, Version: compat.Version, Body: body}
 	if header != nil {
 		req.Fields = protocol.CodecOf[T]("rmq").Append(make([]protocol.Field, 0, typicalFieldCount), header)
-	}
-	if code == protocol.ConsumerSendMsgBack {
-		req.Language = clientrelay.SendBackLanguage(who.language)
 	}
 	if code == protocol.SendMessage && who.hasUniqueID() {
 		req.SetField(protocol.ExtClientInstance, who.id)

@@ -201,7 +201,7 @@ func archiveIncomplete(s *Snapshot, b *Broker) *Finding {
 	return &Finding{
 		detail: b.Addr, Level: Watch, What: say.T("a slave lacks archived messages of its master"),
 		Evidence: say.T("The oldest message is {1} old on {2}, but {3} old on the master. After a failover the older ones are unavailable.", age, b.Addr, fullAge),
-		WayOut:   say.T("The slave copies the objects from {1} unless a replica runs 0.2.0; see its log. Give all replicas the same archiveUrl.", full.Location),
+		WayOut:   say.T("The slave copies the objects from {1}; see its log. Give all replicas the same archiveUrl.", full.Location),
 	}
 }
 

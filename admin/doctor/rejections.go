@@ -164,14 +164,14 @@ func (r rejection) explainOther() (cause, remedy say.Phrase) {
 	case diagnostics.CausePeer:
 		return say.T("a slave or voter is not accepted"), say.T("Change the setting that the reason names. If a slave's commit log has diverged, stop it, move its store away and restart it.")
 	}
-	if r.exactCause() == failure.OtherSubscription {
+	if r.Failure == failure.OtherSubscription {
 		return say.T("the Broker has another subscription for the group"), say.T("Use the same subscriptions in all consumers, or a separate group for each subscription.")
 	}
 	if r.lacksHeartbeat() {
 		return say.T("a consumer is connected and pulls, but {1} has no heartbeat from it", r.server),
 			say.T("{1} started at {2}. After a Broker's restart, a reconnect or 120 s without a heartbeat, a consumer registers only with its next heartbeat. Keep heartbeatBrokerInterval at 30 s, or restart the consumer.", r.server, time.UnixMilli(r.broker.Number("bootTimestamp")))
 	}
-	if r.exactCause() == failure.ReplyUndelivered {
+	if r.Failure == failure.ReplyUndelivered {
 		return say.T("a reply cannot be passed to the producer that waits for it"),
 			say.T("Keep the producer running until request() returns. It needs a unique client ID, and must have sent a heartbeat to the Broker that gets the reply.")
 	}
@@ -182,7 +182,7 @@ func (r rejection) explainOther() (cause, remedy say.Phrase) {
 }
 
 func (r rejection) lacksHeartbeat() bool {
-	return r.broker != nil && r.exactCause() == failure.NoHeartbeat
+	return r.broker != nil && r.Failure == failure.NoHeartbeat
 }
 
 // rejectionsFound returns a finding for each subject, kind of request and cause.

@@ -68,7 +68,8 @@ func TestRejectionNamesItsSettingAndServer(t *testing.T) {
 		"the broker[h] sending transaction message is forbidden":          "rejectTransactionMessage=true",
 		"the broker[h] sending message is forbidden":                      "brokerPermission",
 	} {
-		cause, _, _ := rejection{Rejection: diagnostics.Rejection{Cause: diagnostics.CausePermission, Remark: remark}}.explain()
+		r := diagnostics.Rejection{Cause: diagnostics.CausePermission, Failure: failure.OfRemark(remark), Remark: remark}
+		cause, _, _ := rejection{Rejection: r}.explain()
 		require.Contains(t, say.English.Text(cause), setting)
 	}
 	busy := diagnostics.Rejection{Cause: diagnostics.CauseBusy, Proxy: "p:1"}
@@ -80,13 +81,9 @@ func TestRejectionNamesItsSettingAndServer(t *testing.T) {
 
 func TestARequestForAnotherBrokerIsExplainedAsAnOutdatedRoute(t *testing.T) {
 	const remark = "the request is for broker replicas-b, but this is broker-a: the client's topic route is outdated"
-	for _, r := range []diagnostics.Rejection{
-		{Cause: diagnostics.CauseOther, Failure: failure.OtherBroker, Remark: remark},
-		{Cause: diagnostics.CauseReplicas, Remark: remark}, // from release 0.2.0
-	} {
-		cause, _, _ := rejection{Rejection: r}.explain()
-		require.Contains(t, say.English.Text(cause), "topic route is outdated")
-	}
+	r := diagnostics.Rejection{Cause: diagnostics.CauseOther, Failure: failure.OtherBroker, Remark: remark}
+	cause, _, _ := rejection{Rejection: r}.explain()
+	require.Contains(t, say.English.Text(cause), "topic route is outdated")
 }
 
 func TestTheStatedCauseOverridesTheRemark(t *testing.T) {

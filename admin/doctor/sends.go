@@ -33,14 +33,6 @@ func (r rejection) serverName() string {
 	return r.server
 }
 
-// exactCause returns the cause that the server has stated or, for an earlier release, that its remark suggests.
-func (r rejection) exactCause() failure.Cause {
-	if r.Failure == "" {
-		return failure.OfRemark(r.Remark)
-	}
-	return r.Failure
-}
-
 // transient reports whether the cause also occurs in a burst, a restart or a failover.
 func (r rejection) transient() bool {
 	return slices.Contains([]string{
@@ -130,12 +122,12 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	case r.mayBeColdRead():
 		remedy = say.T("Raise consumeLimits or, for cold data, cgColdReadThreshold, globalColdReadThreshold or the group's own threshold.")
 		return say.T("a rate limit is exceeded"), remedy, atBroker("getColdDataFlowCtrInfo")
-	case r.exactCause() == failure.OtherBroker:
+	case r.Failure == failure.OtherBroker:
 		cause, remedy = r.explainOther()
 		return cause, remedy, ""
-	case r.exactCause() == failure.PullDisabled: // its response code is not NoPermission
+	case r.Failure == failure.PullDisabled: // its response code is not NoPermission
 		return r.explainPermission(config)
-	case byBroker && r.broker.ID != ask.MasterID && r.exactCause() == failure.NotServed:
+	case byBroker && r.broker.ID != ask.MasterID && r.Failure == failure.NotServed:
 		return say.T("the Broker is a slave"), say.T("Check that a master with the same brokerName is running. A slave accepts no sends, and serves consumers only with slaveReadEnable=true."), ""
 	}
 	switch r.Cause {
@@ -148,7 +140,7 @@ func (r rejection) explain() (cause, remedy say.Phrase, command string) {
 	case diagnostics.CauseNoGroup:
 		return say.T("the consumer group does not exist"), say.T("Create the group with updateSubGroup."), ""
 	case diagnostics.CauseInvalid:
-		cause, remedy = explainInvalid(r.exactCause())
+		cause, remedy = explainInvalid(r.Failure)
 		return cause, remedy, config
 	case diagnostics.CauseDiskFull:
 		return say.T("the Broker's disk is full"), say.T("Free disk space on the Broker."), atBroker("brokerStatus")
@@ -182,7 +174,7 @@ var settingChanges = map[failure.Cause]string{
 }
 
 func (r rejection) explainPermission(config string) (cause, remedy say.Phrase, command string) {
-	setting := r.exactCause()
+	setting := r.Failure
 	change, known := settingChanges[setting]
 	if !known {
 		return say.T("a setting forbids it"), say.T("Check the setting that the reason refers to."), config

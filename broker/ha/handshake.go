@@ -17,7 +17,7 @@ import (
 // Greeting is the handshake of a slave with an elected master: its epoch (Reign), broker id and commit log id.
 type Greeting struct {
 	Reign, Broker, Log int64
-	TellsSettings      bool // the slave reports its metadata version; masters of earlier releases do not support this
+	TellsSettings      bool // the slave reports its metadata version; a Java slave does not
 }
 
 const handshakeBytes = 24

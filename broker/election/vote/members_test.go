@@ -217,7 +217,7 @@ func TestAVoterThatMissedAChangeOfAddressRejoins(t *testing.T) {
 	})
 }
 
-func TestMembersAreNotChangedWhileAVoterRunsAnEarlierRelease(t *testing.T) {
+func TestMembersAreNotChangedWhileAVoterDoesNotReportItsStatus(t *testing.T) {
 	withCluster(t, func(t *testing.T, h *cluster) {
 		h.startAll()
 		h.voters[2].stop()
@@ -231,8 +231,8 @@ func TestMembersAreNotChangedWhileAVoterRunsAnEarlierRelease(t *testing.T) {
 		}()
 		leader, concurrent := h.leader(), make(chan error)
 		go func() { concurrent <- leader.AddVoter(listOf(5)[0]) }()
-		require.ErrorContains(t, leader.AddVoter(listOf(4)[0]), "runs a release before 0.2.0")
-		require.ErrorContains(t, <-concurrent, "runs a release before 0.2.0")
+		require.ErrorContains(t, leader.AddVoter(listOf(4)[0]), "does not report its status")
+		require.ErrorContains(t, <-concurrent, "does not report its status")
 	})
 }
 

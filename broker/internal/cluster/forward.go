@@ -149,7 +149,7 @@ func (c *Client) resumeForward(ctx context.Context, key forwardKey, m *message.M
 }
 
 // Send sends a message to the master at addr, as a producer does. It returns nil if the message was stored and fsynced.
-// Java and releases before 0.3.0 fsync it only with SYNC_FLUSH.
+// Java fsyncs it only with SYNC_FLUSH.
 func (c *Client) Send(ctx context.Context, addr string, m *message.Message) error {
 	return c.send(ctx, addr, c.sendRequest(m))
 }

@@ -92,9 +92,6 @@ func (s ScaleOut) Save() (warning string, err error) {
 func (t *Tracker) beginGroups(q groupQuery, queues int32) error {
 	err := q.Denied
 	for _, group := range q.Groups {
-		if strings.HasPrefix(group, "@") {
-			continue // an earlier release lists the marks of meta.Offsets as groups
-		}
 		if t.deps.OnScaleOut != nil {
 			t.deps.OnScaleOut(group, q.Topic)
 		}

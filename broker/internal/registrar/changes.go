@@ -62,8 +62,7 @@ func (r *Registrar) registerChanges(ctx context.Context, ns *nameServer) (done b
 	if err != nil && !rpc.Rejected(err) {
 		return false, err
 	}
-	// An earlier release of the NameServer deletes topics only at a full registration.
-	if !complete || changed.deleted != nil && ns.supportsPartial && !ns.appliedDeletions {
+	if !complete {
 		return false, nil
 	}
 	maps.Copy(ns.lastTopics, changed.Configs)

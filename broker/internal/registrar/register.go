@@ -225,7 +225,6 @@ func (r *Registrar) send(ctx context.Context, ns *nameServer, s *Settings, topic
 	if err == nil {
 		_, ns.supportsPartial = resp.Field(protocol.ExtPartialRegistration)
 		ns.wasRocketd = ns.supportsPartial
-		_, ns.appliedDeletions = resp.Field(protocol.ExtDeletedTopics)
 	}
 	if resp, err = rpc.Check(resp, err); err != nil {
 		return err

@@ -116,14 +116,13 @@ type nameServer struct {
 	removed chan struct{} // closed when this NameServer is removed from the list
 
 	// Used only by this NameServer's registration goroutine.
-	lastTopics       map[string]*protocol.TopicConfig // all topics as of the last accepted registration
-	lastCounter      int64                            // the data version counter of lastTopics
-	lastPermission   int32
-	lastFull         time.Time // when all topics were last registered
-	fullScheduled    bool      // a timer will trigger a full registration
-	supportsPartial  bool      // the NameServer's last response announced support for partial registrations
-	wasRocketd       bool      // the last response was from a rocketd NameServer
-	appliedDeletions bool      // its last response confirmed Topics.deleted
+	lastTopics      map[string]*protocol.TopicConfig // all topics as of the last accepted registration
+	lastCounter     int64                            // the data version counter of lastTopics
+	lastPermission  int32
+	lastFull        time.Time // when all topics were last registered
+	fullScheduled   bool      // a timer will trigger a full registration
+	supportsPartial bool      // the NameServer's last response announced support for partial registrations
+	wasRocketd      bool      // the last response was from a rocketd NameServer
 
 	closed      <-chan struct{} // closed when the connection of the last registration ends; nil if it has failed
 	unreachable bool            // the last registration failed to connect, or lost its connection

@@ -30,11 +30,10 @@ type fixture struct {
 	t     *testing.T
 	clock *clockwork.FakeClock
 
-	mu               sync.Mutex
-	topics           map[string]*protocol.TopicConfig
-	appliesDeletions bool       // unlike an earlier release of the NameServer
-	deleted          []string   // the applied lists
-	full, partial    [][]string // the topic names of each registration
+	mu            sync.Mutex
+	topics        map[string]*protocol.TopicConfig
+	deleted       []string   // the applied lists
+	full, partial [][]string // the topic names of each registration
 }
 
 func newFixture(t *testing.T, namesrvAddr string) *fixture {
@@ -80,9 +79,8 @@ func (f *fixture) Call(_ context.Context, addr string, req *protocol.Command) (*
 	*list = append(*list, slices.Collect(maps.Keys(body.TopicConfigSerializeWrapper.TopicConfigTable)))
 	resp := &protocol.Command{}
 	resp.SetField(protocol.ExtPartialRegistration, "true")
-	if names, ok := req.Field(protocol.ExtDeletedTopics); ok && f.appliesDeletions {
+	if names, ok := req.Field(protocol.ExtDeletedTopics); ok {
 		f.deleted = append(f.deleted, names)
-		resp.SetField(protocol.ExtDeletedTopics, "true")
 	}
 	return resp, nil
 }
@@ -188,18 +186,10 @@ func TestKnownChangesAreRegisteredWithoutReadingAllTopics(t *testing.T) {
 		}
 		require.Equal(t, [][]string{{"first"}, {"second"}}, f.partial)
 		require.EqualValues(t, 1, reads.Load())
-		changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"first": nil}})
-		f.change(nil, "first")
-		f.awaitFull(2)
-		require.NotContains(t, f.full[1], "first")
-
-		f.mu.Lock()
-		f.appliesDeletions = true
-		f.mu.Unlock()
 		changed.Store(&Topics{Configs: map[string]*protocol.TopicConfig{"second": nil}})
 		f.change(nil, "second")
 		require.Equal(t, []string{`["second"]`}, f.deleted)
-		require.EqualValues(t, 2, reads.Load())
+		require.EqualValues(t, 1, reads.Load())
 	})
 }
 

@@ -2,7 +2,7 @@
 
 // chunks.go: transfers metadata tables of any size. A Broker that requests a table adds the field chunkOffset. If the
 // response is large, the server keeps it as a snapshot and returns it in chunks, so all chunks belong to one version of the table.
-// Java and earlier releases ignore the field and send one frame.
+// Java ignores the field and sends one frame.
 
 package replication
 

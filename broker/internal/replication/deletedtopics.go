@@ -28,8 +28,6 @@ type deletionOffsets struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// NoTombstones means that the last sync was with a master that may report no deletions, such as Java.
 	NoTombstones bool `json:"noTombstones,omitempty"`
-	// StoppedAt is a slave's max offset from its shutdown until its next HA connection. A longer commit log makes the offsets outdated.
-	StoppedAt *int64 `json:"stoppedAt,omitempty"`
 }
 
 func (o deletionOffsets) of(topic string) int64 {
@@ -62,7 +60,7 @@ func (n *node) loadDeletionOffsets(saved *deletionOffsets) (current bool) {
 	if saved != nil {
 		offsets = *saved
 	}
-	current = saved != nil && n.Offsets.Following() && (saved.StoppedAt == nil || n.maxOffset() <= *saved.StoppedAt)
+	current = saved != nil && n.Offsets.Following()
 	if offsets.Incomplete || !current {
 		offsets = n.completeByAge(offsets)
 	}
@@ -109,18 +107,17 @@ func (n *node) saveDeletionOffsets(offsets deletionOffsets) {
 // resumeDeletionOffsets runs at a slave's start, before it marks its consumer offsets as a slave's.
 func (s *slave) resumeDeletionOffsets(saved *deletionOffsets) {
 	if !s.loadDeletionOffsets(saved) || saved.Incomplete {
-		s.recordStop()
+		s.saveDeletionOffsets(s.deletions.offsets)
 	}
 }
 
-// recordStop runs while a slave does not replicate. Next, a release may run that does not update the offsets.
-func (s *slave) recordStop() {
-	_ = s.store.DropHalf() // the next start could round a partial filler up
+// retryDeletionOffsets repeats a failed save when a slave stops.
+func (s *slave) retryDeletionOffsets() {
 	s.deletions.mu.Lock()
 	defer s.deletions.mu.Unlock()
-	offsets := s.deletions.offsets
-	offsets.StoppedAt = new(s.maxOffset())
-	s.saveDeletionOffsets(offsets)
+	if s.deletions.unsaved {
+		s.saveDeletionOffsets(s.deletions.offsets)
+	}
 }
 
 // topicSync is the state before a sync of the topics.

@@ -35,9 +35,8 @@ func (s *slave) checkDeletionOffsets(ctx context.Context) error {
 	t := &s.deletions
 	t.mu.Lock()
 	t.connection, t.recordedAt = t.connection+1, time.Time{}
-	if offsets := t.offsets; offsets.StoppedAt != nil || t.unsaved {
-		offsets.StoppedAt = nil
-		s.saveDeletionOffsets(offsets)
+	if t.unsaved {
+		s.saveDeletionOffsets(t.offsets)
 	}
 	highest := t.offsets.highest()
 	t.mu.Unlock()
@@ -91,7 +90,7 @@ func (n *node) fetchSlaveDeletionOffsets(ctx context.Context, addr string) (dele
 	req := request(protocol.ExchangeBrokerHAInfo)
 	req.SetField(deletionOffsetsField, "1")
 	body, err := n.call(ctx, addr, req)
-	if len(body) == 0 { // Java or an earlier release
+	if len(body) == 0 { // Java
 		return deletionOffsets{Incomplete: true}, unlessUnsupported(err)
 	}
 	var offsets deletionOffsets

@@ -23,6 +23,7 @@ import (
 	"rocketd/broker/ha"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/ttlcache"
+	"rocketd/internal/base/version"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -84,8 +85,8 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 	switch {
 	case !fromMaster && !fromSlave && isSender(haAddr):
 		return false, protocol.Errorf(protocol.SystemBusy, "the slave's HA connection is not established")
-	case fromMaster && accessKey == "": // a master of release 0.2.0 would complete its restore without the users
-		return false, protocol.Errorf(protocol.SystemBusy, "passwords are sent only in response to a signed request: upgrade the master")
+	case fromMaster && accessKey == "": // with masked passwords, it would complete its restore without the users
+		return false, protocol.Errorf(protocol.SystemBusy, "%v", version.RejectPeer("the master"))
 	case !fromMaster && !fromSlave:
 		return false, nil
 	}
@@ -95,9 +96,9 @@ func (m *Manager) SignedByReplica(ctx context.Context, c *remoting.Call) (bool, 
 		return false, protocol.Errorf(protocol.SystemBusy, "failed to verify the replica's signature: %v; "+
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials", err)
 	}
-	version, _, _ := m.versions.current()
+	current, _, _ := m.versions.current()
 	result := verification{host: sender, haAddr: haAddr, accessKey: accessKey, err: err}
-	if fromSlave && m.masked.record(m.ha.Slaves(), result, version) {
+	if fromSlave && m.masked.record(m.ha.Slaves(), result, current) {
 		m.Log.Warn().Err(err).Str("slave", sender).Msg("failed to verify the replica's signature, so it gets no passwords; " +
 			"if this persists, give all Brokers the same innerClientAuthenticationCredentials")
 	}

@@ -144,7 +144,7 @@ func (r *electedMaster) offsetOf(replica election.Replica) int64 {
 	return r.ha.Has(replica.Broker, replica.Log)
 }
 
-// progressOf returns a replica's commit log offset and metadata status. Slaves of older releases count as up to date.
+// progressOf returns a replica's commit log offset and metadata status. Java slaves count as up to date.
 func (r *electedMaster) progressOf(replica election.Replica) replicaProgress {
 	offset, handshake := r.offsetOf(replica), r.ha.Who(replica.Broker)
 	newest, _, _ := r.versions.current()

@@ -22,7 +22,7 @@ const (
 	readmitTimeout = time.Second
 	readmitPoll    = 20 * time.Millisecond
 
-	// extEvictable is the field of a metadata version poll by which a slave says that it passes /readyz?sync while evicted.
+	// extEvictable is the field of a metadata version poll without which a master of 0.3.0 does not evict the slave.
 	extEvictable = "evictable"
 )
 
@@ -46,17 +46,10 @@ func (r *electedMaster) excludedSlaves(members []election.Replica) []election.Re
 	if r.Settings().AllAck || r.epoch.mode.minInSync() < 2 {
 		return nil
 	}
-	slow := r.slow.excluded(r.Clock.Now(), r.epoch.mode.minInSync(), func(slave election.Replica) bool {
+	return r.slow.excluded(r.Clock.Now(), r.epoch.mode.minInSync(), func(slave election.Replica) bool {
 		p := r.progressOf(slave)
 		return slices.Contains(members, slave) && p.offset >= 0 && !r.set.lostData(slave, p) && r.set.laggingChecks[slave] < unhealthyChecks
 	})
-	return r.evictable(slow)
-}
-
-// evictable omits the slaves of releases before 0.3.0. They fail /readyz?sync outside the SyncStateSet, which would block a
-// rolling upgrade.
-func (r *electedMaster) evictable(slaves []election.Replica) []election.Replica {
-	return slices.DeleteFunc(slaves, func(slave election.Replica) bool { return r.versions.predatesEviction(slave.Broker) })
 }
 
 // admissibleSlaves returns the connected slaves that are not on probation. It requires mu.

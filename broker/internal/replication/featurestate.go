@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // featurestate.go: replicates the state that a feature transfers with requests of its own, which EXCHANGE_BROKER_HA_INFO
-// carries. The master names these features among the versions of its tables; Java and earlier releases name none.
+// carries. The master names these features among the versions of its tables; Java names none.
 
 package replication
 
@@ -155,7 +155,7 @@ func (s *slave) syncStates(ctx context.Context, master *protocol.MasterSettings)
 	return s.followStates(ctx, inUse)
 }
 
-// syncConfig needs only an account that may read, and works with earlier releases.
+// syncConfig needs only an account that may read.
 func (s *slave) syncConfig(ctx context.Context, state *syncState) error {
 	if state.hasConfig {
 		return nil

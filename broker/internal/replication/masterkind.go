@@ -5,7 +5,7 @@
 
 package replication
 
-// MasterIsRocketd reports whether this slave last replicated from rocketd 0.2.0 or later.
+// MasterIsRocketd reports whether this slave last replicated from rocketd.
 func (m *Manager) MasterIsRocketd() bool { return m.rocketdMaster.Load() }
 
 // noteMasterKind runs for each progress of the master. Only rocketd reports leases.

@@ -26,7 +26,7 @@ const (
 	// SyncInterval is the pause between two metadata syncs.
 	SyncInterval = 3 * time.Second
 	// MaxTableInterval is the longest pause between two syncs of the metadata tables. It is the fixed pause if the
-	// master reports no metadata versions, like a Java Broker or an earlier release.
+	// master reports no metadata versions, like a Java Broker.
 	MaxTableInterval = 10 * time.Second
 	// tablePauseFactor limits the cost of large tables: the pause is this many times as long as the last sync took. The
 	// offsets of 10,000 groups are 1.7 MB and take about 0.2 s.

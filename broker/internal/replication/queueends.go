@@ -58,7 +58,7 @@ func (s *slave) syncQueueEnds(ctx context.Context) error {
 	return err
 }
 
-// fetchQueueEnds returns the master's store.QueueEnds as JSON. Java and earlier releases return no body.
+// fetchQueueEnds returns the master's store.QueueEnds as JSON. Java returns no body.
 func (s *slave) fetchQueueEnds(ctx context.Context, from, to int64) ([]byte, error) {
 	req := request(protocol.ExchangeBrokerHAInfo)
 	req.SetField(queueEndsFromField, strconv.FormatInt(from, 10))
@@ -71,8 +71,8 @@ func isUnsupported(err error) bool {
 	return rpc.Rejected(err) && !rpc.Rejected(err, protocol.SystemBusy)
 }
 
-// fetchEmptyQueues queries the master for each topic of which this slave lacks a queue. It is needed with Java, an earlier
-// release, or an account that may only read.
+// fetchEmptyQueues queries the master for each topic of which this slave lacks a queue. It is needed with Java, or
+// with an account that may only read.
 func (s *slave) fetchEmptyQueues(ctx context.Context) (map[string]map[int32]int64, error) {
 	ends := map[string]map[int32]int64{}
 	topics, _ := s.Topics.All()

@@ -153,8 +153,8 @@ func (r staticMaster) copyWithRetries(ctx context.Context, slaves map[int64]stri
 }
 
 // disconnectSlave makes a slave close its HA connection to this master's previous run, so that its max offset is final. A
-// power loss does not close that connection, and a slow slave may still have data to read from it. Java slaves and earlier
-// releases ignore or reject the request.
+// power loss does not close that connection, and a slow slave may still have data to read from it. Java slaves ignore
+// the request.
 func (r staticMaster) disconnectSlave(ctx context.Context, addr string) error {
 	req := request(protocol.ExchangeBrokerHAInfo)
 	req.SetField(disconnectField, "true")

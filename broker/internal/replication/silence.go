@@ -20,7 +20,7 @@ const unidentifiedTimeout = 3 * time.Minute
 // slaveSilence is the state of one HA connection.
 type slaveSilence struct {
 	// peer is the request connection over which the slave has named this HA connection. It is 0 for an unidentified
-	// slave: a Java Broker, an earlier release, or one behind NAT.
+	// slave: a Java Broker, or one behind NAT.
 	peer uint64
 	// duration grows with each check, not with the clock, so that a master that was paused does not blame its slaves.
 	duration time.Duration

@@ -137,9 +137,7 @@ func (s *slave) start(g *run.Group, stages Stages) {
 			s.finishLog(context.WithoutCancel(ctx))
 		}
 		s.applyFinalProgress()
-		if s.epoch == nil || !s.epoch.deposed.Load() { // after an election, this process restarts the Broker
-			s.recordStop()
-		}
+		s.retryDeletionOffsets()
 		return err
 	})
 }

@@ -2,8 +2,8 @@
 
 // tablechanges.go: incremental replication of large topic and group tables. A slave adds the version that it has to its
 // request for a table, and the master returns only the entries that have changed since. The master returns the whole
-// table if it is small, if the version is too old or from before a restart, or if a static topic has changed. Earlier
-// releases ignore the fields, and Java masters report no versions.
+// table if it is small, if the version is too old or from before a restart, or if a static topic has changed. Java
+// masters report no versions.
 
 package replication
 

@@ -114,7 +114,7 @@ func (s *slave) restoreQueue(ctx context.Context, topic string, id int32, end in
 }
 
 // masterQueuesBefore returns the max offsets that the master's queues had at a commit log offset. It returns none if this
-// slave has no records before that offset, or if the master is Java or an earlier release.
+// slave has no records before that offset, or if the master is Java.
 func (s *slave) masterQueuesBefore(ctx context.Context, phyOffset int64) (ends map[string]map[int32]int64, err error) {
 	if phyOffset <= s.store.Marks().Min {
 		return nil, nil

@@ -38,8 +38,6 @@ type slaveReport struct {
 	// log: as master it would lack topics and groups, and redeliver consumed messages.
 	stale        bool
 	from, haAddr string // the address that the report came from, and the slave's end of its HA connection
-
-	predatesEviction bool // the report lacks extEvictable
 }
 
 // versionTracker holds the master's metadata version and the versions that its slaves have.
@@ -115,12 +113,6 @@ func (t *versionTracker) of(slave int64) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.reports[slave].version
-}
-
-func (t *versionTracker) predatesEviction(slave int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.reports[slave].predatesEviction
 }
 
 // reportedSince returns the ids of the slaves whose latest report is newer than a time.
@@ -216,16 +208,13 @@ func (m *Manager) serveVersionPoll(ctx context.Context, c *remoting.Call) error 
 	if err := rpc.DecodeBody(c.Request(), &poll); err != nil {
 		return err
 	}
-	if !poll.Stale { // earlier releases send HAAddr only while they are stale
-		m.silence.identify(poll.HAAddr, c.PeerID())
-	}
+	m.silence.identify(poll.HAAddr, c.PeerID())
 	m.silence.requested(c.PeerID())
 	if lost := m.Manifest.Lost(); len(lost) > 0 { // reject, so that the slave keeps its metadata for the restore
 		return protocol.Errorf(protocol.SystemBusy, "this master has lost %v and must restore them from a slave first", lost)
 	}
 	m.reporting.add(m.Clock.Now(), poll.BrokerID)
 	report := slaveReport{version: poll.Change, peer: c.PeerID(), at: m.Clock.Now(), stale: poll.Stale, from: c.RemoteAddr(), haAddr: poll.HAAddr}
-	report.predatesEviction = rpc.IntField(c.Request(), extEvictable) == 0
 	switch {
 	case poll.BrokerID <= 0 || !m.versions.record(poll.BrokerID, report):
 	case poll.Stale:

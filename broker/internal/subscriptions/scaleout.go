@@ -2,7 +2,7 @@
 
 // scaleout.go: copies a group's subscriptions from another master when their topic is extended to this Broker. The members find
 // this Broker up to 30 s apart, and the first would skip the messages of the others. The request is
-// GET_CONSUMER_LIST_BY_GROUP(38) with the field subscriptionsOf, which Java and earlier releases ignore.
+// GET_CONSUMER_LIST_BY_GROUP(38) with the field subscriptionsOf, which Java ignores.
 
 package subscriptions
 

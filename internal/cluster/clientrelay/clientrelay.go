@@ -64,15 +64,6 @@ func CopyResponse(call *remoting.Call, resp *protocol.Command) {
 	call.SetBody(resp.Body)
 }
 
-// SendBackLanguage returns the language with which a Proxy requests CONSUMER_SEND_MSG_BACK for a client, so that a Broker
-// of release 0.2.0 does not withhold an error from the Proxy.
-func SendBackLanguage(client protocol.Language) protocol.Language {
-	if client == protocol.LangGo {
-		return protocol.LangOther
-	}
-	return client
-}
-
 // Callbacks returns the handlers that forward a Broker's requests to the client. A client that is a Proxy confirms each
 // transaction check, because its producer may have no Telemetry stream.
 func Callbacks(client remoting.Peer, isProxy bool, clock clockwork.Clock, log zerolog.Logger) *remoting.Mux {

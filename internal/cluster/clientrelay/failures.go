@@ -120,9 +120,6 @@ func reportFailure(c *remoting.Call, resp *protocol.Command, warnings *zerolog.L
 	} else if c.Err() == nil {
 		return // the handler has set a result, such as PULL_NOT_FOUND
 	}
-	if cause == failure.Deleted {
-		resp.SetField(failure.DeletedField, "true")
-	}
 	if isFromRelay(c) {
 		resp.SetField(failure.Field, string(cause))
 		return

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // status.go: the status query on the Raft port. Unlike Raft's RPCs it needs no matching list of voters, so a voter with
-// an outdated list, or a new one, can learn the members. Releases before 0.2.0 do not respond to it.
+// an outdated list, or a new one, can learn the members.
 
 package raftnode
 
@@ -74,7 +74,7 @@ func (n *Node) query(v Voter) (s status, err error) {
 	return s, nil
 }
 
-var errNoStatus = errors.New("it does not report its status: it is stalled, runs a release before 0.2.0, or its innerLinkMode rejects this voter")
+var errNoStatus = errors.New("it does not report its status: it is stalled, or its innerLinkMode rejects this voter")
 
 // response is the outcome of a status query.
 type response struct {

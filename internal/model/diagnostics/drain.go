@@ -34,7 +34,7 @@ type DrainReport struct {
 	LogEnd    int64       `json:"logEnd"`
 	Remaining []Remaining `json:"remaining"`
 	// Readers has the consumer groups that this master knows of, by topic. Stored has the number of messages in each topic
-	// that another group could read. Both are nil before release 0.3.0.
+	// that another group could read.
 	Readers map[string][]string `json:"readers"`
 	Stored  map[string]int64    `json:"stored"`
 }

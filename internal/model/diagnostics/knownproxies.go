@@ -66,10 +66,8 @@ func (r *Recorder) ProxyHeartbeat(addr, state string) {
 		p = k.all[i]
 		k.all = slices.Delete(k.all, i, i+1)
 	}
-	if state != "" {
-		p.last, p.stopped = now, state == Stopped
-		k.all = append(k.all[max(len(k.all)+1-maxKnownProxies, 0):], p)
-	}
+	p.last, p.stopped = now, state == Stopped
+	k.all = append(k.all[max(len(k.all)+1-maxKnownProxies, 0):], p)
 }
 
 // Proxies returns the known Proxies. A new one replaces a lost one, as a new pod does.

@@ -29,7 +29,7 @@ const (
 type ProxyReport struct {
 	Port       uint16      `json:"port"` // grpcServerPort, which distinguishes the Proxies of one host
 	Rejections []Rejection `json:"rejections"`
-	State      string      `json:"state,omitempty"` // Registered or Stopped; Proxies before 0.3.0 send no heartbeats, and omit it
+	State      string      `json:"state,omitempty"` // Registered or Stopped
 }
 
 type proxyReport struct {

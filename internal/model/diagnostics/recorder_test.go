@@ -194,7 +194,6 @@ func TestANewProxyReplacesOneLostProxy(t *testing.T) {
 		r.ProxyHeartbeat(addr, Registered)
 	}
 	r.ProxyHeartbeat("c", Stopped)
-	r.ProxyHeartbeat("earlier release", "")
 	clock.Advance(time.Minute)
 	r.ProxyHeartbeat("d", Registered)
 	for range 2 {

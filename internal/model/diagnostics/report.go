@@ -138,7 +138,7 @@ type Rejection struct {
 	Denial  Denial   `json:"denial,omitzero"`   // why access control has rejected the most recent request
 	Oneway  bool     `json:"oneway,omitempty"`  // the most recent request expected no response
 
-	// Failure refines Cause for the first rejection. Servers before 0.3.0 omit it.
+	// Failure refines Cause for the first rejection.
 	Failure failure.Cause `json:"failure,omitempty"`
 }
 

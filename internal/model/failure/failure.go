@@ -93,8 +93,5 @@ func OfResponse(resp *protocol.Command) Cause {
 	if cause, ok := resp.Field(Field); ok {
 		return Cause(cause)
 	}
-	if _, ok := resp.Field(DeletedField); ok {
-		return Deleted
-	}
 	return OfRemark(resp.Remark)
 }

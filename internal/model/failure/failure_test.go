@@ -23,9 +23,3 @@ func TestARemarkCountsOnlyIfTheServerStatesNoCause(t *testing.T) {
 		require.Equal(t, Unspecified, OfResponse(resp), remark)
 	}
 }
-
-func TestAnEarlierReleaseMarksADeletedMessageWithItsOwnField(t *testing.T) {
-	resp := &protocol.Command{Code: protocol.SystemError, Remark: "can not find message by the offset, 0"}
-	resp.SetField("deletedByRetention", "true")
-	require.Equal(t, Deleted, OfResponse(resp))
-}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// remarks.go: infers a cause that a server has not stated. Apache RocketMQ and rocketd before 0.3.0 state none.
+// remarks.go: infers a cause that a server has not stated. Apache RocketMQ states none.
 
 package failure
 
@@ -8,9 +8,6 @@ import (
 	"strconv"
 	"strings"
 )
-
-// DeletedField is how the Brokers and Proxies of rocketd 0.2.0 exchange the cause Deleted.
-const DeletedField = "deletedByRetention"
 
 // remarks lists how the remarks of each cause start, so that a name inside another remark cannot match. The first match applies.
 var remarks = []struct {

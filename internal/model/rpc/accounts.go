@@ -5,5 +5,5 @@
 package rpc
 
 // ExtUserDeleted marks an AUTH_LIST_USER whose response body is not the list, but whether the Broker has ever deleted a
-// user, as a JSON boolean. Java and earlier releases ignore the field.
+// user, as a JSON boolean. Java ignores the field.
 const ExtUserDeleted = "rocketdUserDeleted"

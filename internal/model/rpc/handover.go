@@ -21,9 +21,8 @@ const ExtCandidate = "candidateCheck"
 const CandidateTimeout = 500 * time.Millisecond
 
 // CandidateCheck returns that request. A Broker that is stopping rejects it with CONTROLLER_ELECT_MASTER_FAILED. Any other
-// response shows that the Broker runs: Java and earlier releases reject the request with another code.
+// response shows that the Broker runs: Java rejects the request with another code.
 func CandidateCheck(h protocol.ElectMasterHeader) *protocol.Command {
-	h.DesignateElect = false // so that no earlier release elects
 	req := protocol.NewRequest(protocol.ControllerElectMaster, &h)
 	req.SetField(ExtCandidate, "true")
 	return req

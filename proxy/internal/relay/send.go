@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/internal/cluster/clientrelay"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -87,7 +86,6 @@ func sendBack(ctx context.Context, r *request, h *protocol.SendBackHeader) (*pro
 	if err != nil {
 		return nil, err
 	}
-	r.cmd.Language = clientrelay.SendBackLanguage(r.cmd.Language)
 	return r.call(ctx, broker, brokerTimeout)
 }
 
