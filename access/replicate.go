@@ -7,7 +7,6 @@ package access
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"reflect"
 	"slices"
@@ -32,19 +31,6 @@ func ReadCopy(users, acls []byte) (c Copy, err error) {
 		err = fastjson.Unmarshal(acls, &c.ACLs)
 	}
 	return c, err
-}
-
-// Copies calls Fetch for each master in brokers, in name order.
-//
-// Deprecated: use Fetch, which also works while the internal credentials are rotated.
-func Copies(brokers map[string]protocol.BrokerData, keys remoting.Credentials, call func(addr string, req *protocol.Command) ([]byte, error)) iter.Seq2[Copy, error] {
-	return func(yield func(Copy, error) bool) {
-		for _, name := range slices.Sorted(maps.Keys(brokers)) {
-			if addr := brokers[name].BrokerAddrs[0]; addr != "" && !yield(Fetch(addr, keys, remoting.Credentials{}, call)) {
-				return
-			}
-		}
-	}
 }
 
 // Fetch reads the users and ACLs of the Broker at addr; call must sign its requests with keys. The Broker is trusted

@@ -18,12 +18,7 @@ import (
 var ErrTooManyConnections = errors.New("too many connections")
 
 // ConnLimiter counts client connections and enforces the connection limits.
-type ConnLimiter = Door
-
-// Door is the released name of ConnLimiter. It stays the defined type because other packages have it in their API.
-//
-// Deprecated: Use ConnLimiter.
-type Door struct {
+type ConnLimiter struct {
 	rules    atomic.Pointer[connLimits]
 	rejected atomic.Uint64
 

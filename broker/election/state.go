@@ -34,12 +34,7 @@ func (s *State) Allows(c Replica) bool { return s.Reign == 0 || slices.Contains(
 
 // Replica identifies a Broker and its commit log. A commit log that has lost messages or was recreated gets a new id,
 // and so is a different replica.
-type Replica = Copy
-
-// Copy is the former name of Replica. It remains the underlying type so that the API of other packages is unchanged.
-//
-// Deprecated: Use Replica.
-type Copy struct {
+type Replica struct {
 	Broker int64 `json:"broker"`
 	Log    int64 `json:"log"`
 }

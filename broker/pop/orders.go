@@ -106,11 +106,6 @@ func (o *Orders) Repeated(q Queue, attemptID string) bool {
 
 func (b *batch) is(attemptID string) bool { return attemptID != "" && attemptID == b.attemptID }
 
-// Window always returns most and nil, because an ordered pop no longer skips any messages.
-//
-// Deprecated: acknowledged messages after an unacknowledged one are redelivered, so callers need not consult it.
-func (o *Orders) Window(_ Queue, most int) (count int, without []int64) { return most, nil }
-
 // done returns the number of messages before the first unacknowledged one.
 func (b *batch) done() int {
 	if i := slices.IndexFunc(b.messages, func(m heldMessage) bool { return !m.acked }); i >= 0 {

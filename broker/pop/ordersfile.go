@@ -130,19 +130,6 @@ func readQueues(name string, text fastjson.Raw, into map[Queue]*batch) error {
 	return err
 }
 
-// Follow replaces the table with the master's, given as the text of its file.
-//
-// Deprecated: use Apply, which does not assume that both Brokers have the same clock.
-func (o *Orders) Follow(masters []byte) error {
-	if err := o.read(masters); err != nil {
-		return err
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.Changed()
-	return nil
-}
-
 // Save drops entries older than 24 hours and writes the table if it has changed.
 func (o *Orders) Save() error {
 	oldMs := o.nowMs() - ordersRetention.Milliseconds()

@@ -175,15 +175,6 @@ func TestOrdersAreReconciledAfterACrash(t *testing.T) {
 	}
 }
 
-func TestOrdersFollowAMaster(t *testing.T) {
-	o, clock, disk := ordersOf(t, `{}`)
-	require.NoError(t, o.Follow([]byte(javaOrders)))
-	require.NoError(t, o.Save())
-	require.True(t, loadOrders(t, disk, clock).Blocked(javaQueue, ""))
-	require.Error(t, o.Follow([]byte(`{"table":`)))
-	require.True(t, o.Blocked(javaQueue, ""))
-}
-
 // Run reschedules when a new queue will be unblocked before all others.
 func TestFreeQueuesWakePops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
