@@ -58,7 +58,7 @@ linters:
         linters: [depguard]   # the dialect itself
       - path: ^(conformance|cmd/mqtools|internal/testing/testkit|internal/testing/sim)/
         linters: [depguard]   # what only tests and measurements read is plain JSON
-      - path: ^vfs/mem.go
+      - path: ^internal/base/vfs/mem.go
         linters: [depguard]   # the generator is injected, and seeds of earlier reports must give the same run again
       - path: ^(cmd/mqtools|protocol/message)/
         text: ST1005          # sentences for the user, printed as they are; upstream's words
@@ -67,21 +67,21 @@ linters:
       - path: _test\.go
         linters: [errcheck, unparam]   # a test checks what it is about; a constant argument often documents the case
       # Files that are older than these linters, and were not changed for their sake. Do not add to these lists.
-      - {linters: [nilerr], path: '^(broker/delay/timer_enqueue|broker/ha/master|broker/internal/popservice/ordered)\.go'}
-      - {linters: [nilerr], path: '^(broker/longpoll/longpoll|broker/pop/ordersfree|broker/txn/check)\.go'}
+      - {linters: [nilerr], path: '^(broker/internal/delay/timer_enqueue|broker/internal/ha/master|broker/internal/popservice/ordered)\.go'}
+      - {linters: [nilerr], path: '^(broker/internal/longpoll/longpoll|broker/internal/pop/ordersfree|broker/internal/transaction/check)\.go'}
       - {linters: [nilerr], path: '^(conformance/target/installation|store/(dispatch|queuelist|retention|unsupported))\.go'}
       - {linters: [testifylint], path: '^(broker/(admin_config_trust_test|replication_chunks_test|send_test|sendprops_test|trimprops_test))\.go'}
-      - {linters: [testifylint], path: '^(broker/stats/stats_test|broker/txn/check_test|cmd/mqtools/bench/(bench_test|grpc_test))\.go'}
+      - {linters: [testifylint], path: '^(broker/internal/stats/stats_test|broker/internal/transaction/check_test|cmd/mqtools/bench/(bench_test|grpc_test))\.go'}
       - {linters: [testifylint], path: '^(conformance/console/(changes_test|pages_test)|conformance/grpc/dedup_test)\.go'}
       - {linters: [testifylint], path: '^conformance/image/compose_test\.go'}
       - {linters: [testifylint], path: '^(conformance/javaclient/(admin_offset_test|send_test|transaction_test))\.go'}
       - {linters: [testifylint], path: '^(conformance/metrics/alerts_test|conformance/newcomer/user|conformance/route/scripts_test)\.go'}
       - {linters: [testifylint], path: '^(conformance/security/input_linux_test)\.go'}
       - {linters: [testifylint], path: '^(conformance/startup/(disk_test|mounted_linux_test|startup_test))\.go'}
-      - {linters: [testifylint], path: '^(console/(console_test|plan_test)|internal/base/logs/logs_test|internal/base/settings/settings_test)\.go'}
+      - {linters: [testifylint], path: '^(tools/console/(console_test|plan_test)|internal/base/logs/logs_test|internal/base/settings/settings_test)\.go'}
       - {linters: [testifylint], path: '^(internal/testing/tidy/configuration_test|namesrv/clientaddr_test|proxy/(clients_test|oversized_test))\.go'}
-      - {linters: [testifylint], path: '^(route/resent_test|store/(marker_test|put_each_test|recover_test|store_test))\.go'}
-      - {linters: [unparam], path: '^(broker/ha/master|broker/(pull|recall)|cmd/mqtools/bench/grpc|conformance/route/internal/switchover/remoting)\.go'}
+      - {linters: [testifylint], path: '^(tools/replicator/resent_test|store/(marker_test|put_each_test|recover_test|store_test))\.go'}
+      - {linters: [unparam], path: '^(broker/internal/ha/master|broker/(pull|recall)|cmd/mqtools/bench/grpc|conformance/route/internal/switchover/remoting)\.go'}
       - {linters: [unparam], path: '^(store/checkqueues)\.go'}
       - {linters: [usetesting], path: '^(conformance/databases/servers)_test\.go'}
 formatters:

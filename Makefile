@@ -49,9 +49,9 @@ clients:
 metrics:
 	UPDATE_GOLDEN=1 go -C conformance test -count=1 ./metrics
 
-# The tables of docs/reference/findings.md, from admin/doctor/rules.go.
+# The tables of docs/reference/findings.md, from tools/doctor/rules.go.
 findings:
-	UPDATE_GOLDEN=1 go test -count=1 -run TestTheManualListsTheRules ./admin/doctor
+	UPDATE_GOLDEN=1 go test -count=1 -run TestTheManualListsTheRules ./tools/doctor
 
 # The model of lite topics with 100 seeds, on one Broker and on three that elect their master; and light queues
 # replicated from and to Apache RocketMQ.
@@ -119,7 +119,7 @@ controller:
 .PHONY: route bench-route
 route:
 	sh internal/testing/sim/run -n 200 -workloads route
-	go test -count=1 -timeout 30m -run '^TestModelOfOffsets$$' ./route -route.seeds 100
+	go test -count=1 -timeout 30m -run '^TestModelOfOffsets$$' ./tools/replicator -route.seeds 100
 	go -C conformance test -count=1 -v -timeout 30m -run '^TestKills$$' ./route -route.rounds 50
 
 # Measures the throughput and lag of cross-cluster replication.

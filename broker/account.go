@@ -14,10 +14,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rocketd/access"
-	"rocketd/access/plain"
-	"rocketd/broker/internal/auth"
+	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/plain"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -74,7 +74,7 @@ func (s *AccountSettings) validateAccess() error {
 	if s.AuthorizationEnabled && !s.AuthenticationEnabled {
 		return errors.New("authorizationEnabled=true needs authenticationEnabled=true: otherwise any client could claim to be the administrator")
 	}
-	alternate, err := access.AlternateKeys(s.InnerAlternateCredentials)
+	alternate, err := auth.AlternateKeys(s.InnerAlternateCredentials)
 	if err != nil {
 		return err
 	}
@@ -98,14 +98,14 @@ func (s *AccountSettings) validateAccess() error {
 			return fmt.Errorf("%s=%s: only Apache RocketMQ's built-in classes are supported", class.key, class.name)
 		}
 	}
-	_, authnErr := access.ParseWhitelist("authenticationWhitelist", s.AuthenticationWhitelist)
-	_, authzErr := access.ParseWhitelist("authorizationWhitelist", s.AuthorizationWhitelist)
+	_, authnErr := auth.ParseWhitelist("authenticationWhitelist", s.AuthenticationWhitelist)
+	_, authzErr := auth.ParseWhitelist("authorizationWhitelist", s.AuthorizationWhitelist)
 	_, usersErr := s.initialUsers()
 	return errors.Join(authnErr, authzErr, usersErr)
 }
 
 func (s *AccountSettings) internalCredentials() (remoting.Credentials, error) {
-	return access.InnerKeys(s.InnerClientCredentials)
+	return auth.InnerKeys(s.InnerClientCredentials)
 }
 
 // clusterCredentials returns the credentials that this Broker shares with the other servers; they may be empty. They
@@ -122,7 +122,7 @@ func (s *AccountSettings) clusterCredentials() remoting.Credentials {
 
 // alternateCredentials returns the second credentials that are accepted during a rotation; otherwise they are empty.
 func (s *AccountSettings) alternateCredentials() remoting.Credentials {
-	keys, _ := access.AlternateKeys(s.InnerAlternateCredentials) // validateAccess reports the error
+	keys, _ := auth.AlternateKeys(s.InnerAlternateCredentials) // validateAccess reports the error
 	return keys
 }
 
@@ -135,9 +135,9 @@ func (s *AccountSettings) signer() (remoting.Signer, error) {
 // initialUsers returns the users that the configuration defines. They are created even with authentication disabled,
 // because a Proxy may authenticate its clients against them.
 func (s *AccountSettings) initialUsers() ([]protocol.UserInfo, error) {
-	users, err := access.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials)
+	users, err := auth.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials)
 	if err != nil && !s.AuthenticationEnabled {
-		return access.FirstUsers("", s.InnerClientCredentials)
+		return auth.FirstUsers("", s.InnerClientCredentials)
 	}
 	return users, err
 }
@@ -145,7 +145,7 @@ func (s *AccountSettings) initialUsers() ([]protocol.UserInfo, error) {
 // configuredPasswords returns all passwords in the configuration. Invalid values are skipped: with authentication
 // disabled they do not prevent startup.
 func (s *AccountSettings) configuredPasswords() (passwords []string) {
-	initial, _ := access.FirstUsers(s.InitAuthenticationUser, "")
+	initial, _ := auth.FirstUsers(s.InitAuthenticationUser, "")
 	internal, _ := s.initialUsers()
 	for _, user := range append(initial, internal...) {
 		passwords = append(passwords, user.Password)
@@ -167,13 +167,13 @@ func (b *Broker) createInitialUsers() error {
 	return err
 }
 
-func (b *Broker) newAuth(cfg *Config, accounts *access.Accounts) *auth.Service {
-	g := &access.Guard{Accounts: accounts, Cluster: cfg.BrokerClusterName, Authorize: cfg.AuthorizationEnabled}
+func (b *Broker) newAuth(cfg *Config, accounts *auth.Accounts) *authadmin.Service {
+	g := &auth.Guard{Accounts: accounts, Cluster: cfg.BrokerClusterName, Authorize: cfg.AuthorizationEnabled}
 	// Validate reports the errors of these three calls
 	g.Inner, _ = cfg.signer()
-	g.Unsigned, _ = access.ParseWhitelist("", cfg.AuthenticationWhitelist)
-	g.Unasked, _ = access.ParseWhitelist("", cfg.AuthorizationWhitelist)
-	g.Audit = access.NewAudit(b.deps.Log, b.clock, access.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun})
+	g.Unsigned, _ = auth.ParseWhitelist("", cfg.AuthenticationWhitelist)
+	g.Unasked, _ = auth.ParseWhitelist("", cfg.AuthorizationWhitelist)
+	g.Audit = auth.NewAudit(b.deps.Log, b.clock, auth.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun})
 	if cfg.AuthenticationDryRun || cfg.AuthorizationDryRun {
 		b.log.Warn().Msg("access control is in dry-run mode: requests that would be rejected are served and recorded in auth_audit.log")
 	}
@@ -188,10 +188,10 @@ func (b *Broker) newAuth(cfg *Config, accounts *access.Accounts) *auth.Service {
 	}
 	if cfg.usesPlainACL() { // ACL 1.0 has no request whitelists
 		internal, _ := cfg.internalCredentials()
-		g.Plain = &access.Plain{Files: files, Inner: internal}
-		g.Authorize, g.Unsigned, g.Unasked = true, access.Whitelist{}, access.Whitelist{}
+		g.Plain = &auth.Plain{Files: files, Inner: internal}
+		g.Authorize, g.Unsigned, g.Unasked = true, auth.Whitelist{}, auth.Whitelist{}
 	}
-	return &auth.Service{
+	return &authadmin.Service{
 		Accounts: accounts, Guard: g, Authenticate: cfg.AuthenticationEnabled, ConfiguredPasswords: cfg.configuredPasswords(),
 		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.ToldAddr, Log: b.log,
 		InitAuthenticationUser: cfg.InitAuthenticationUser,

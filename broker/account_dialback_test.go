@@ -14,12 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // dialerHost is the source of all connections of the in-memory network.

@@ -9,12 +9,12 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/internal/auth"
+	"rocketd/broker/internal/authadmin"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // securedBroker is a Broker with authentication and authorization enabled.
@@ -93,9 +93,9 @@ func TestOnlySuperUsersCreateSuperUsers(t *testing.T) {
 	byOp := func(code int32, fields, body string) *protocol.Command { return b.as("op", "pw", code, fields, body) }
 	require.Equal(t, protocol.Success, byOp(protocol.AuthCreateUser, "username=eve", `{"password":"pw"}`).Code)
 	require.Equal(t, "The super user can only be create by super user", byOp(protocol.AuthCreateUser, "username=eva", `{"password":"pw","userType":"super"}`).Remark)
-	require.Equal(t, auth.SuperUserOnly, byOp(protocol.AuthUpdateUser, "username=eve", `{"userType":"Super"}`).Remark)
-	b.requireRejected(byOp(protocol.AuthUpdateUser, "username=root", `{"password":"mine"}`), auth.SuperUserOnly)
-	b.requireRejected(byOp(protocol.AuthDeleteUser, "username=root", ""), auth.SuperUserOnly)
+	require.Equal(t, authadmin.SuperUserOnly, byOp(protocol.AuthUpdateUser, "username=eve", `{"userType":"Super"}`).Remark)
+	b.requireRejected(byOp(protocol.AuthUpdateUser, "username=root", `{"password":"mine"}`), authadmin.SuperUserOnly)
+	b.requireRejected(byOp(protocol.AuthDeleteUser, "username=root", ""), authadmin.SuperUserOnly)
 
 	require.JSONEq(t, `{"password":"******","userStatus":"enable","userType":"Normal","username":"eve"}`, string(byOp(protocol.AuthGetUser, "username=eve", "").Body))
 	require.NotContains(t, string(byOp(protocol.AuthListUser, "", "").Body), rootPassword)

@@ -9,7 +9,7 @@ import (
 
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/accounting/consumption"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"

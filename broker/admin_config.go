@@ -23,17 +23,17 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/registrar"
-	"rocketd/broker/meta"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 // deniedKeys can never be changed, even if configBlackList omits them. The rejection uses Java's text.
@@ -47,14 +47,14 @@ var addressKeys = []string{"brokerIP1", "listenPort", "brokerAddr", "namesrvAddr
 type configUpdater struct {
 	cfg   *atomic.Pointer[Config]
 	deps  *Deps // for FS, ConfigFile and Meaningless
-	guard func() *access.Guard
+	guard func() *auth.Guard
 	nowMs func() int64
 	log   zerolog.Logger
 
 	// These must be notified of a change. All other components read cfg.
 	store     func() *store.Store
 	limits    *ratelimit.Limits
-	topics    *meta.Topics
+	topics    *metadata.Topics
 	registrar *registrar.Registrar
 
 	mu      sync.Mutex // serializes the updates

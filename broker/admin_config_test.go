@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // An updated store key takes effect for the next request and for background work.

@@ -17,12 +17,12 @@ import (
 	"rocketd/broker/internal/registrar"
 	"rocketd/broker/internal/retrytopics"
 	"rocketd/broker/internal/statictopic"
-	"rocketd/broker/meta"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // deleter deletes topics and consumer groups, with their POP retry topics, from the metadata.
@@ -30,10 +30,10 @@ type deleter struct {
 	cleaner     *queueCleaner
 	retryTopics func() *retrytopics.Index // created on first use, when the store is open
 
-	topics    *meta.Topics
-	groups    *meta.Groups
-	offsets   *meta.Offsets
-	modes     *meta.RequestModes
+	topics    *metadata.Topics
+	groups    *metadata.Groups
+	offsets   *metadata.Offsets
+	modes     *metadata.RequestModes
 	static    *statictopic.Table
 	stats     *stats.Stats
 	registrar *registrar.Registrar

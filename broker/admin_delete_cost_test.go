@@ -14,9 +14,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // crowded is a Broker with many topics Topic<i> and groups Group<i>, and as many offsets, counters and tombstones. Its

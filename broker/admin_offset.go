@@ -16,21 +16,21 @@ import (
 
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/lite"
-	"rocketd/broker/internal/position"
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/session"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // offsetAdmin compares, clones and resets (resetoffset.go) the offsets of consumer groups for admin tools.
 type offsetAdmin struct {
 	config func() *Config
 	store  func() *store.Store
-	topics *meta.Topics
-	groups *meta.Groups
+	topics *metadata.Topics
+	groups *metadata.Groups
 	log    zerolog.Logger
 
 	acceptsWrites func() bool
@@ -38,8 +38,8 @@ type offsetAdmin struct {
 	commit        func(c *remoting.Call, group, topic string, queueID int32, offset int64)
 
 	// A reset changes or notifies these.
-	offsets    *meta.Offsets
-	positions  *position.Tracker
+	offsets    *metadata.Offsets
+	positions  *offsetreset.Tracker
 	lite       *lite.Service
 	parked     *longpoll.Table
 	consumers  *session.Consumers
@@ -60,7 +60,7 @@ func (a *offsetAdmin) correctionOffset(_ context.Context, c *remoting.Call, h *p
 	lowest := map[int32]int64{}
 	skipped := strings.Split(h.FilterGroups, ",")
 	for _, name := range a.offsets.GroupsOf(h.Topic) {
-		if slices.Contains(skipped, strings.TrimSuffix(name, position.BroadcastSuffix)) {
+		if slices.Contains(skipped, strings.TrimSuffix(name, offsetreset.BroadcastSuffix)) {
 			continue
 		}
 		for queueID, offset := range a.offsets.QueryAll(name, h.Topic) {

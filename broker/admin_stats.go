@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/compat"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func TestPutLatencyCoversTheLastMinute(t *testing.T) { synctest.Test(t, testPutLatencyWindow) }

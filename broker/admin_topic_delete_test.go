@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // A topic is deleted and recreated. Its old messages must not reappear when queues are rebuilt after a crash, or on a

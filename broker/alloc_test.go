@@ -19,10 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/invariant"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // The allocation budgets of one request, from the decoded command to its response. The tests call Mux.Handle, which

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// broadcast.go: the configuration of broadcast offsets, and the construction of the Broker's position.Tracker.
+// broadcast.go: the configuration of broadcast offsets, and the construction of the Broker's offsetreset.Tracker.
 
 package broker
 
@@ -9,9 +9,9 @@ import (
 	"math"
 	"time"
 
-	"rocketd/broker/internal/position"
-	"rocketd/broker/longpoll"
-	"rocketd/table"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/offsetreset"
+	"rocketd/internal/base/jsontable"
 )
 
 // BroadcastSettings configure how the Broker tracks the offsets of broadcast consumers.
@@ -28,12 +28,12 @@ func defaultBroadcastSettings() BroadcastSettings {
 	return BroadcastSettings{EnableBroadcastOffsetStore: true, BroadcastOffsetExpireSecond: 120, BroadcastOffsetExpireMaxSecond: 300}
 }
 
-func (b *Broker) newPositions(clientsFile, lossFile *table.File) *position.Tracker {
-	return position.New(position.Deps{
+func (b *Broker) newPositions(clientsFile, lossFile *jsontable.File) *offsetreset.Tracker {
+	return offsetreset.New(offsetreset.Deps{
 		Clock: b.clock, Topics: b.topics, Offsets: b.offsets, Consumers: b.clients.Consumers, ClientsFile: clientsFile, LossFile: lossFile,
-		Settings: func() position.Settings {
+		Settings: func() offsetreset.Settings {
 			cfg := b.cfg.Load()
-			return position.Settings{
+			return offsetreset.Settings{
 				TrackBroadcasts: cfg.EnableBroadcastOffsetStore,
 				OfflineTTL:      time.Duration(cfg.BroadcastOffsetExpireSecond) * time.Second,
 				IdleTTL:         time.Duration(cfg.BroadcastOffsetExpireMaxSecond) * time.Second,

@@ -9,9 +9,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func joinBroadcast(t *testing.T, b *liveBroker, client string) *testConn {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // A new broadcast consumer starts at the result of GET_MAX_OFFSET, which must be the end of the queue when it

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func TestBroadcastConsumerSwitchesBetweenProxyAndBroker(t *testing.T) {

@@ -23,36 +23,36 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/filter"
 	"rocketd/broker/internal/accounting"
-	"rocketd/broker/internal/auth"
+	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/cluster"
 	"rocketd/broker/internal/dedup"
+	"rocketd/broker/internal/delay"
 	"rocketd/broker/internal/drain"
 	"rocketd/broker/internal/lite"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/monitor"
+	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/internal/position"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/registrar"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/statictopic"
+	"rocketd/broker/internal/stats"
 	"rocketd/broker/internal/subscriptions"
 	"rocketd/broker/internal/switchover"
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
-	"rocketd/broker/stats"
-	"rocketd/broker/txn"
+	"rocketd/broker/internal/transaction"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/internal/storage/archive"
-	"rocketd/link"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
 )
 
 // Host describes the machine that the Broker runs on.
@@ -109,19 +109,19 @@ type Broker struct {
 	log   zerolog.Logger
 
 	store         *store.Store // set by Run before the first request is served
-	topics        *meta.Topics
-	groups        *meta.Groups
-	offsets       *meta.Offsets
-	filters       *meta.Filters
-	modes         *meta.RequestModes
+	topics        *metadata.Topics
+	groups        *metadata.Groups
+	offsets       *metadata.Offsets
+	filters       *metadata.Filters
+	modes         *metadata.RequestModes
 	static        *statictopic.Table
 	tables        []jsonTable // how to load and save each metadata table
 	clients       *clients.Manager
 	subscriptions *subscriptions.Table
-	positions     *position.Tracker
+	positions     *offsetreset.Tracker
 	registrar     *registrar.Registrar
 
-	auth   *auth.Service
+	auth   *authadmin.Service
 	mux    *remoting.Mux
 	lanes  lanes
 	limits *ratelimit.Limits
@@ -135,7 +135,7 @@ type Broker struct {
 
 	pops         *popservice.Service
 	lite         *lite.Service
-	transactions *txn.Service
+	transactions *transaction.Service
 	dedup        *dedup.Service
 	stats        *stats.Stats
 	monitor      *monitor.Monitor
@@ -227,7 +227,7 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 	cfg.KeepTLS(b.log)
 	b.accounting = accounting.New(b.clock, deps.rejections)
 	b.limits = b.newLimits(&cfg)
-	links, err := link.New(cfg.InnerConfig, cfg.TLSConfig, b.limits.Internal, b.log)
+	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, b.limits.Internal, b.log)
 	if err != nil {
 		return nil, err
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func TestMain(m *testing.M) {

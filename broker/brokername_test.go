@@ -8,9 +8,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 func TestRequestsForAnotherBrokersQueueAreRejected(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // pullAll returns the bodies of queue 0 of a topic, pulled in several steps.

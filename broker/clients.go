@@ -9,10 +9,10 @@ import (
 	"cmp"
 	"context"
 
-	"rocketd/broker/filter"
 	"rocketd/broker/internal/clientadmin"
 	"rocketd/broker/internal/clients"
-	"rocketd/broker/internal/position"
+	"rocketd/broker/internal/offsetreset"
+	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -82,7 +82,7 @@ func (b *Broker) newClients() *clients.Manager {
 
 func (b *Broker) newClientAdmin() *clientadmin.Service {
 	return &clientadmin.Service{
-		BrokerName: b.cfg.Load().BrokerName, Addr: b.serveAddr, BroadcastSuffix: position.BroadcastSuffix, Clock: b.clock, Log: b.log,
+		BrokerName: b.cfg.Load().BrokerName, Addr: b.serveAddr, BroadcastSuffix: offsetreset.BroadcastSuffix, Clock: b.clock, Log: b.log,
 		Producers: b.clients.Producers, Consumers: b.clients.Consumers, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Record: func(phyOffset int64) ([]byte, error) { return b.store.VerifiedRecord(phyOffset) }, ReadError: b.readError,
 	}

@@ -14,15 +14,15 @@ import (
 	"strings"
 	"unicode"
 
-	"rocketd/broker/filter"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/broker/internal/registrar"
-	"rocketd/certs"
-	"rocketd/link"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/base/certs"
+	"rocketd/internal/filter"
+	"rocketd/internal/monitoring/web"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/web"
 )
 
 // Config holds all keys of broker.conf. docs/configuration.md is generated from the comments on its fields.
@@ -30,7 +30,7 @@ type Config struct {
 	store.Config
 	remoting.ServerConfig
 	certs.TLSConfig
-	link.InnerConfig
+	innerlink.InnerConfig
 	web.ExporterConfig
 	web.ConsoleConfig
 	ha.Settings
@@ -104,7 +104,7 @@ func DefaultConfig() Config {
 		Config:              store.DefaultConfig(),
 		ServerConfig:        remoting.DefaultServerConfig(),
 		TLSConfig:           certs.DefaultTLSConfig(),
-		InnerConfig:         link.DefaultInnerConfig(),
+		InnerConfig:         innerlink.DefaultInnerConfig(),
 		ExporterConfig:      web.DefaultExporterConfig(),
 		ConsoleConfig:       web.DefaultConsoleConfig(),
 		Settings:            ha.DefaultSettings(),

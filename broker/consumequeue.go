@@ -11,15 +11,15 @@ import (
 	"context"
 	"fmt"
 
-	"rocketd/broker/filter"
 	"rocketd/broker/internal/clientadmin"
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // Limits of a QUERY_CONSUME_QUEUE response: the number of entries, and the bytes of their ConsumeQueueExt data as text.
@@ -32,7 +32,7 @@ const (
 type queueViewer struct {
 	store     func() *store.Store
 	consumers *session.Consumers
-	filters   *meta.Filters
+	filters   *metadata.Filters
 }
 
 func (v *queueViewer) consumeQueue(_ context.Context, c *remoting.Call, h *protocol.ConsumeQueueHeader) (*protocol.Empty, error) {
@@ -86,7 +86,7 @@ func (v *queueViewer) groupFilter(group, topic string, body *protocol.ConsumeQue
 }
 
 // extMatcher returns a function that matches ConsumeQueueExt data against a subscription. f is its SQL filter, or nil.
-func extMatcher(sub *protocol.SubscriptionData, f *meta.Filter) func(ext *store.ExtUnit) bool {
+func extMatcher(sub *protocol.SubscriptionData, f *metadata.Filter) func(ext *store.ExtUnit) bool {
 	if filter.IsTag(sub.ExpressionType) {
 		tags := filter.Tags(sub)
 		return func(ext *store.ExtUnit) bool { return tags == nil || tags(ext.TagsCode) }

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/cluster/controller"
 	"rocketd/internal/testing/testkit"
+	"rocketd/namesrv/controller"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/durable"
 	"rocketd/broker/internal/cluster"
 	"rocketd/broker/internal/dedup"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/repeat"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
@@ -65,7 +65,7 @@ func (b *Broker) newDedup(cfg *Config) *dedup.Service {
 		BrokerName: cfg.BrokerName, Topics: b.topics, Clock: b.clock, Log: b.log, Random: b.rand.Int32N,
 		TransactionTimeout: func() time.Duration { return b.transactionLimits().Timeout },
 		Unresolved:         func(half *message.Message) bool { return b.transactions.Untouched(half) },
-		Durability:         func() durable.For { return b.replication.Durability() },
+		Durability:         func() groupcommit.For { return b.replication.Durability() },
 		MasterOf: func(ctx context.Context, topic, brokerName string) string {
 			queues, _ := b.cluster.RemoteQueues(ctx, topic, false)
 			for _, q := range queues {

@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/broker/delay"
+	"rocketd/broker/internal/delay"
 	"rocketd/broker/internal/replication"
-	"rocketd/broker/meta"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // maxDelaysSaveInterval limits the deliveries that a crash repeats. It equals the default of timerFlushIntervalMs.
@@ -24,7 +24,7 @@ const maxDelaysSaveInterval = time.Second
 
 // delayLevels is the delivery of delayed messages with its progress.
 type delayLevels struct {
-	offsets *meta.Delays
+	offsets *metadata.Delays
 
 	// These are set once the store is open.
 	service        *delay.Levels

@@ -8,18 +8,18 @@ import (
 	"context"
 
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/meta"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // deliveries is where delayed and timer messages are written when they are due. On a slave, whose commit log is
 // read-only, POP checkpoints and acks are buffered, and other messages are forwarded to another master.
 type deliveries struct {
 	countedStore
-	topics  *meta.Topics
+	topics  *metadata.Topics
 	pops    *popservice.Service
 	forward func(m *message.Message) error // sends a message to another master; nil if this Broker can store it
 
@@ -88,7 +88,7 @@ func (d deliveries) AwaitFlush(ctx context.Context, end int64) error {
 
 // remapQueue moves a delayed or committed message to an existing queue if its own queue was removed from the topic in
 // the meantime, because no consumer would read it there. Deviation: LEDGER.md, waited-queue.
-func remapQueue(topics *meta.Topics, m *message.Message) {
+func remapQueue(topics *metadata.Topics, m *message.Message) {
 	topic, ok := topics.Get(m.Topic)
 	if ok && topic.ReadQueueNums > 0 && m.QueueID >= max(topic.ReadQueueNums, topic.WriteQueueNums) {
 		m.QueueID %= topic.ReadQueueNums

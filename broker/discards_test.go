@@ -14,14 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/accounting/balance"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // discardCounts returns a Broker's discards by "topic/group/cause".

@@ -13,9 +13,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/election"
 	"rocketd/broker/internal/dledger"
-	"rocketd/link"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/raft/election"
 	"rocketd/remoting"
 	"rocketd/store"
 )
@@ -83,7 +83,7 @@ func (c *Config) validateDLedger() error {
 }
 
 // joinDLedger makes the Member one of a DLedger group, and adapts the configuration of its Raft voter.
-func (m *Member) joinDLedger(links *link.Links, voter *election.Config) {
+func (m *Member) joinDLedger(links *innerlink.Links, voter *election.Config) {
 	g, _ := m.cfg.dledgerGroup() // validated by New
 	m.dledger = dledger.NewMember(g, m.cfg.PreferredLeaderID, dledger.Deps{Clock: m.deps.Clock, Log: voter.Log, Links: links, Dial: m.deps.Dial})
 	voter.Voters, voter.First = g.RaftVoters(), m.dledger.First

@@ -11,9 +11,9 @@ import (
 
 	"rocketd/broker/internal/drain"
 	"rocketd/broker/internal/lite"
+	"rocketd/broker/internal/offsetreset"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/internal/position"
-	"rocketd/broker/pop"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
@@ -32,7 +32,7 @@ func (b *Broker) openDrain() {
 			Split: lite.Split, Parent: b.lite.Parent, BoundGroups: b.lite.BoundGroups,
 			Lag: func(group string) int64 { return b.lite.Lag(group).Messages },
 		},
-		BroadcastSuffix: position.BroadcastSuffix, BroadcastOffsets: b.positions.BroadcastOffsets,
+		BroadcastSuffix: offsetreset.BroadcastSuffix, BroadcastOffsets: b.positions.BroadcastOffsets,
 		Inflight: func(q pop.Queue) int64 { return b.pops.Outstanding(q).Inflight }, OriginalTopic: popservice.OriginalTopic,
 		ReserveHours: func(topic string) int64 { return b.archivePolicy(topic).ReserveHours }, ArchiveKnown: b.archive.Known,
 		IsSystemTopic: b.isSystemTopic, SendsInProgress: b.lanes.send.Busy, FailingMs: b.registrar.FailingMs,

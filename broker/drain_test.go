@@ -16,15 +16,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
+	"rocketd/tools/mqadmin"
 )
 
 const drainNamesrv = "10.0.0.9:9876"
@@ -98,8 +98,8 @@ func (c *drainCluster) restart() {
 // run runs mqadmin, and returns its standard output, standard error and exit code.
 func (c *drainCluster) run(line string) (string, string, int) {
 	var out, errs strings.Builder
-	setup := admin.Setup{Out: &out, Err: &errs, Env: func(string) string { return "" }, Clock: clockwork.NewRealClock(), Dial: c.network.Dial}
-	code := admin.Run(c.t.Context(), setup, strings.Fields(line+" -n "+drainNamesrv))
+	setup := mqadmin.Setup{Out: &out, Err: &errs, Env: func(string) string { return "" }, Clock: clockwork.NewRealClock(), Dial: c.network.Dial}
+	code := mqadmin.Run(c.t.Context(), setup, strings.Fields(line+" -n "+drainNamesrv))
 	return out.String(), errs.String(), code
 }
 

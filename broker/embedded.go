@@ -8,7 +8,7 @@ import (
 	"net"
 	"net/netip"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/protocol"
 )
 
@@ -37,7 +37,7 @@ func (b *Broker) HostFor(client netip.Addr) string {
 }
 
 // Guard returns the guard that authenticates and authorizes clients, or nil if access control is disabled.
-func (b *Broker) Guard() *access.Guard { return b.auth.Enforcer() }
+func (b *Broker) Guard() *auth.Guard { return b.auth.Enforcer() }
 
 // withMetadata returns the current Broker or, while that is loading its metadata or has failed to start, the previous one.
 func (m *Member) withMetadata() *Broker {
@@ -59,4 +59,4 @@ func (m *Member) IsMaster() bool                   { return m.current.Load().IsM
 func (m *Member) ToldAddr() string                 { return m.current.Load().ToldAddr() }
 func (m *Member) NameServers() []string            { return m.withMetadata().NameServers() }
 func (m *Member) HostFor(client netip.Addr) string { return m.current.Load().HostFor(client) }
-func (m *Member) Guard() *access.Guard             { return m.withMetadata().Guard() }
+func (m *Member) Guard() *auth.Guard               { return m.withMetadata().Guard() }

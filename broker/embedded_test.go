@@ -9,11 +9,11 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // translator is a minimal server for another protocol: it registers a client with the Broker and sends in-process

@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 // faq is the link to the FAQ that Java appends to common error messages.

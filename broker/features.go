@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"rocketd/broker/delay"
+	"rocketd/broker/internal/delay"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/unfinished"
 	"rocketd/internal/model/deletion"

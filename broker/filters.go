@@ -11,13 +11,13 @@ import (
 	"fmt"
 	"time"
 
-	"rocketd/broker/filter"
-	"rocketd/broker/meta"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // FilterSettings configures message filtering.
@@ -46,8 +46,8 @@ func defaultFilterSettings() FilterSettings {
 const filtersSaveInterval = 10 * time.Second
 
 // filterKit gives the filter table the functions that compile expressions and assign their Bloom filter bits.
-func filterKit(bloom filter.Bloom) meta.FilterKit {
-	return meta.FilterKit{Compile: compileFilter, BloomBits: bloom.Bits, Positions: bloom.Positions}
+func filterKit(bloom filter.Bloom) metadata.FilterKit {
+	return metadata.FilterKit{Compile: compileFilter, BloomBits: bloom.Bits, Positions: bloom.Positions}
 }
 
 // filterBits returns the Bloom filter bitmap of the consumer groups whose expressions match a record, or nil if no
@@ -71,13 +71,13 @@ func (b *Broker) filterBits(topic string, rec []byte) []byte {
 
 // extFilter skips messages whose bitmap shows that the group's expression does not match. Messages stored before the
 // expression was registered, and bitmaps of another length, pass: they were computed without the expression.
-func extFilter(f *meta.Filter) func(ext *store.ExtUnit) bool {
+func extFilter(f *metadata.Filter) func(ext *store.ExtUnit) bool {
 	return func(ext *store.ExtUnit) bool {
 		return ext.StoreTimestampMs <= f.BornTimeMs || len(ext.Bitmap)*8 != int(f.Bloom.BitNum) || filter.HasBits(ext.Bitmap, f.Bloom.BitPos)
 	}
 }
 
-func compileFilter(expressionType, expression string) (meta.Matcher, error) {
+func compileFilter(expressionType, expression string) (metadata.Matcher, error) {
 	if expressionType != protocol.ExpressionSQL92 {
 		return nil, fmt.Errorf("expression type %q is none of TAG, SQL92", expressionType)
 	}
@@ -141,7 +141,7 @@ func (b *Broker) pullFilter(cfg *Config, h *protocol.PullHeader, sub *protocol.S
 // expression returns the compiled SQL92 expression of a pull, from its header or from the group's heartbeats. For an
 // expression from heartbeats it also returns a filter on the Bloom filter bitmap. As in Java, an invalid expression in
 // the header matches every message; the matcher is then nil.
-func (b *Broker) expression(cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool) (meta.Matcher, func(*store.ExtUnit) bool, error) {
+func (b *Broker) expression(cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool) (metadata.Matcher, func(*store.ExtUnit) bool, error) {
 	if holds || h.SysFlag&protocol.PullFlagSubscription != 0 {
 		switch {
 		case sub.SubString == "":

@@ -8,12 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/filter"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func newFilteringBroker(t *testing.T) *bareBroker {

@@ -12,10 +12,10 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/namesrv"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // stallReplication makes the HA port unreachable, or reachable again.

@@ -10,9 +10,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // The readiness check fails with a reason whenever the Broker cannot accept messages.

@@ -10,7 +10,7 @@ import (
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/accounting/history"
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/protocol/message"
 )
 

@@ -10,14 +10,14 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/timeseries"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // historyBroker is a running Broker with a fake clock and a topic T with one queue.

@@ -15,9 +15,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // BenchmarkLiteTopicChurn sends a message of 256 bytes to one of the live lite topics, and pulls and commits it, over a

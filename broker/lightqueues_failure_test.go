@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // A partitioned master stores a message and a deletion that are never confirmed. The next master reuses the offset, and

@@ -13,10 +13,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 func withLightQueues(c *Config) {

@@ -16,12 +16,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // liteAPI makes the requests of producers, Proxies and tools for the lite topics of the parent topic P.

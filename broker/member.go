@@ -14,12 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/broker/election"
 	"rocketd/broker/internal/controllerclient"
 	"rocketd/broker/internal/dledger"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/switchover"
 	"rocketd/internal/base/run"
+	"rocketd/internal/raft/election"
 	"rocketd/remoting"
 	"rocketd/store"
 )

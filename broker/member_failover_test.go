@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // These tests check what the simulator (internal/testing/sim) does not see of a failover, such as responses and server logs.

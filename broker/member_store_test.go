@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
 )
 
 // storeFiles lists the contents of a store, except the election directory.

@@ -23,14 +23,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // memberGroup is a replica group with an elected master. Each Broker has its own address on an in-memory network.

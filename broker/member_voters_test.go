@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // voterStates returns what GET_VOTERS shows, as in "1 leader in-sync;2 voter;".

@@ -12,12 +12,12 @@ import (
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/monitor"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/popservice"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/replication"
-	"rocketd/broker/pop"
-	"rocketd/internal/storage/archive"
 	"rocketd/remoting"
+	"rocketd/store/archive"
 )
 
 func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {

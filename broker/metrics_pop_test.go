@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // popMetricsBroker starts a Broker with a fake clock, whose topic T has ten messages in its only queue. Its

@@ -12,14 +12,14 @@ import (
 	"context"
 	"strconv"
 
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/broker/internal/pop"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // storedOffset is the response header of QUERY_CONSUMER_OFFSET. As in Java, it is empty if the group has no offset.
@@ -126,7 +126,7 @@ func (b *Broker) updateConsumerOffset(_ context.Context, c *remoting.Call, req *
 // commitUnlessStale commits an offset that predates no reset, rewind or loss of messages.
 func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsumerOffsetHeader) error {
 	group, topic, queueID := req.ConsumerGroup, req.Topic, req.QueueID
-	seen, offReader := c.Note.(meta.Seen)
+	seen, offReader := c.Note.(metadata.Seen)
 	if !offReader {
 		seen = b.offsets.See(group, topic, queueID)
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // newResetPair returns a pair whose group G has just been moved from offset 3 to 0, and the consumer's connection.

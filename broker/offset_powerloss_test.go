@@ -11,10 +11,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // An offset change that was acknowledged to an admin tool survives an immediate power loss.

@@ -10,9 +10,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // beat sends a heartbeat that subscribes G to T, with where as its ConsumeFromWhere.

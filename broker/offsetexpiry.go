@@ -12,17 +12,17 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/internal/base/run"
+	"rocketd/store/metadata"
 )
 
 // offsetExpiry runs on a master.
 type offsetExpiry struct {
 	config    func() *Config
 	clock     clockwork.Clock
-	topics    *meta.Topics
-	offsets   *meta.Offsets
+	topics    *metadata.Topics
+	offsets   *metadata.Offsets
 	consumers *session.Consumers
 
 	keptWithoutTopic, isMissingLightQueue func(topic string) bool

@@ -13,13 +13,13 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 const innerKeys = `{"accessKey":"inner","secretKey":"secret-of-inner"}`
@@ -181,7 +181,7 @@ func TestClientsOfAProxyAreRateLimited(t *testing.T) {
 				c.SendLimits, c.AuthenticationEnabled, c.UnlimitedAddresses = rule+"=1B", closed, "127.0.0.1"
 				c.InitAuthenticationUser, c.InnerClientCredentials = `{"username":"shop","password":"pw"}`, innerKeys
 			})
-			req := w.b.auth.Guard.Sign(access.As(t.Context(), "shop"), remotingtest.Request(protocol.SendMessage, sendFields("T", ""), hundredBytes), "10.1.2.3:7")
+			req := w.b.auth.Guard.Sign(auth.As(t.Context(), "shop"), remotingtest.Request(protocol.SendMessage, sendFields("T", ""), hundredBytes), "10.1.2.3:7")
 			w.WriteFrame(req)
 			require.Equal(t, protocol.Success, w.readResponse().Code)
 			w.WriteFrame(req)

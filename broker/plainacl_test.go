@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 const tillAccount = "accounts:\n- accessKey: the-till\n  secretKey: till-secret\n  defaultTopicPerm: PUB\n"

@@ -6,8 +6,8 @@
 package broker
 
 import (
-	"rocketd/broker/filter"
 	"rocketd/broker/internal/popservice"
+	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"

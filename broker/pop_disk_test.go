@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
 )
 
 // A message whose redelivery fails with a disk read error is redelivered later.

@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/popservice"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 func popFields(topic, more string) string {

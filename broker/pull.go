@@ -19,19 +19,19 @@ import (
 	"math"
 	"time"
 
-	"rocketd/broker/filter"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/subscriptions"
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
 )
 
 // PullSettings configures pull consumption.
@@ -75,7 +75,7 @@ func (b *Broker) pull(ctx context.Context, c *remoting.Call, h *protocol.PullHea
 		if c.Note == nil {
 			c.Note = b.offsets.See(h.ConsumerGroup, queueName(h.Topic, h.LiteTopic), h.QueueID)
 		}
-		first.seen, _ = c.Note.(meta.Seen)
+		first.seen, _ = c.Note.(metadata.Seen)
 	}
 	if c.Inline() && (!b.isCaughtUp(h) || b.positions.PullOffset(c.PeerID(), c.Request(), h) != h.QueueOffset) {
 		return nil, remoting.OffReader
@@ -95,7 +95,7 @@ func (b *Broker) pull(ctx context.Context, c *remoting.Call, h *protocol.PullHea
 // pullAttempt is one read of the queue for a pull; a parked pull makes a second one.
 type pullAttempt struct {
 	first bool
-	seen  meta.Seen // the group's committed offset on arrival, to detect newer commits by later requests
+	seen  metadata.Seen // the group's committed offset on arrival, to detect newer commits by later requests
 }
 
 // isCaughtUp reports whether a pull can be served without disk I/O: its group and queue exist, and it requests the end
@@ -242,7 +242,7 @@ func countPulled(b *Broker, h *protocol.PullHeader, batch *store.Batch) {
 }
 
 // resolvePullOffset gives a pull that follows a failed offset query the result of that query.
-func resolvePullOffset(offsets *meta.Offsets, req *protocol.Command, h *protocol.PullHeader) {
+func resolvePullOffset(offsets *metadata.Offsets, req *protocol.Command, h *protocol.PullHeader) {
 	if !clientrelay.PullsWithoutOffset(req, h.QueueOffset) {
 		return
 	}

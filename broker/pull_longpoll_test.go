@@ -21,11 +21,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"rocketd/broker/longpoll"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // In each case a message arrives between the steps before and after, and the consumer then pulls at the end of the queue.

@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/ratelimit"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // tenant is a client of a Broker with a frozen clock.

@@ -15,9 +15,9 @@ import (
 
 	"rocketd/broker/internal/clients"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"context"
 	"strconv"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"

@@ -8,21 +8,21 @@ import (
 	"errors"
 
 	"rocketd/broker/internal/accounting"
+	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/internal/position"
 	"rocketd/broker/internal/replication"
-	"rocketd/broker/meta"
 	"rocketd/internal/model/deletion"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // queueCleaner removes consume queues and consumer offsets, with the state that the features keep about them.
 type queueCleaner struct {
 	store       func() *store.Store
-	topics      *meta.Topics
-	offsets     *meta.Offsets
-	positions   *position.Tracker
+	topics      *metadata.Topics
+	offsets     *metadata.Offsets
+	positions   *offsetreset.Tracker
 	accounting  *accounting.Service
 	replication *replication.Manager
 
@@ -82,7 +82,7 @@ func (q *queueCleaner) removeOffsets(c *remoting.Call, group string, topics []st
 	q.accounting.DiscardGroup(c, group, topics)
 	var err error
 	// A tombstone keeps the group's in-flight POP messages and its start offsets from reaching a new group of that name.
-	if len(topics) > 0 || q.store().HasQueues(position.StartTopic) {
+	if len(topics) > 0 || q.store().HasQueues(offsetreset.StartTopic) {
 		marks := q.store().Marks()
 		err = q.topics.Remove(popservice.GroupTombstone(group), q.tombstonesFrom(), marks.Appended)
 	}

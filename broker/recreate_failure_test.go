@@ -11,8 +11,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // failedDeletion is a Broker whose deletion of topic T, and with it of a POP retry topic, has failed.

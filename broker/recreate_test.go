@@ -11,9 +11,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // A topic is deleted and recreated while its consumers run. They pull at their old offsets, whether the new queue is

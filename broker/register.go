@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"rocketd/broker/internal/registrar"
-	"rocketd/broker/meta"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // DiscoverySettings configure how the Broker finds the NameServers and registers with them.
@@ -162,7 +162,7 @@ func (b *Broker) runRegistration(ctx context.Context) error {
 }
 
 // markOrdered sets Order on the topics that a NameServer lists as ordered. As in Java, the flag is never cleared.
-func markOrdered(topics *meta.Topics, ordered map[string]string) error {
+func markOrdered(topics *metadata.Topics, ordered map[string]string) error {
 	var changed []*protocol.TopicConfig
 	for name := range ordered {
 		if topic, ok := topics.Get(name); ok && !topic.Order {

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/broker/durable"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/internal/replication"
-	"rocketd/link"
+	"rocketd/internal/auth/innerlink"
 	"rocketd/remoting"
 	"rocketd/store"
 )
@@ -86,7 +86,7 @@ func (c *Config) replicationConfig() replication.Config {
 	return r
 }
 
-func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *link.Links) *replication.Manager {
+func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *innerlink.Links) *replication.Manager {
 	return replication.New(cfg.replicationConfig(), replication.Deps{
 		Metadata: replication.Metadata{
 			Topics: b.topics, Mappings: b.static, Groups: b.groups, Modes: b.modes, Accounts: b.auth.Accounts, Offsets: b.offsets,
@@ -113,9 +113,9 @@ func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *li
 			}
 		},
 		Discard: b.accounting.Discard,
-		Pending: durable.New(b.clock, int(cfg.SendThreadPoolQueueCapacity), func() durable.Timeouts {
+		Pending: groupcommit.New(b.clock, int(cfg.SendThreadPoolQueueCapacity), func() groupcommit.Timeouts {
 			cfg := b.cfg.Load()
-			return durable.Timeouts{
+			return groupcommit.Timeouts{
 				Disk:   time.Duration(cfg.SyncFlushTimeout) * time.Millisecond,
 				Slaves: time.Duration(cfg.SlaveTimeout) * time.Millisecond,
 			}

@@ -12,10 +12,10 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 // memoryBucket hides an upload's file from the directory, which would rename it.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const archiveInStore = "/store/archive"

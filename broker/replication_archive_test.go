@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/storage/archive"
-	_ "rocketd/internal/storage/archive/zstd"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	_ "rocketd/store/archive/zstd"
 )
 
 // newArchivingPair returns Brokers that have archived four messages. G has popped two, and acknowledged the first.

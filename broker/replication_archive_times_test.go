@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/store/archive"
 )
 
 // newPairWithoutArchive returns Brokers without archive keys. The messages of T and Idle are in a full commit log file.

@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/dedup"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // largePair is a master and a slave with tables that are large enough for journals and incremental replication.

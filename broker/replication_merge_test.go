@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func (p *virtualPair) loseFile(name string) {

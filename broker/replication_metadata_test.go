@@ -16,10 +16,10 @@ import (
 
 	"rocketd/broker/internal/replication"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // virtualPair is a master, a slave and a NameServer that knows the slave, for tests that use withVirtualTime.

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // syncTime is enough for a slave to replicate the metadata, and to save its offsets.

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/popservice"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // ackAt acknowledges a message of topic T.

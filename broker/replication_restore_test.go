@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // loseConfig restarts the master without its config directory.

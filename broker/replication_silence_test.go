@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func TestAStaticMasterNoticesASlaveWhoseRequestsFail(t *testing.T) {

@@ -15,12 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // pair is a master and its slave on an in-memory network with a fake clock. Replication of the commit log can be

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // The slave's roll window is shorter, so it drops the message's slot while the master still waits.

@@ -8,9 +8,9 @@ package broker
 import (
 	"context"
 
-	"rocketd/broker/internal/auth"
+	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/replication"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -346,7 +346,7 @@ func (b *Broker) statsRequests(m *remoting.Mux, l lanes) {
 func (b *Broker) accountRequests(m *remoting.Mux, l lanes) {
 	// The handlers are in account.go, internal/auth.
 	remoting.Handle(m, protocol.AuthCreateUser, l.relay, accountChange(b, b.auth.CheckUserWrite("The super user can only be create by super user"), b.auth.CreateUser), remoting.NeedsCluster(protocol.Update))
-	remoting.Handle(m, protocol.AuthUpdateUser, l.relay, accountChange(b, b.auth.CheckUserWrite(auth.SuperUserOnly), b.auth.UpdateUser), remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.AuthUpdateUser, l.relay, accountChange(b, b.auth.CheckUserWrite(authadmin.SuperUserOnly), b.auth.UpdateUser), remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.AuthDeleteUser, l.relay, accountChange(b, b.auth.CheckUserDelete, b.auth.DeleteUser), remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.AuthGetUser, l.admin, b.auth.GetUser, remoting.NeedsCluster(protocol.Get))
 	listUsers := replication.WithDialback(b.replication, b.auth.ListUsers)

@@ -16,13 +16,13 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // goodRequest is a valid request. The tests in this file corrupt one part of it at a time, with extreme numbers and

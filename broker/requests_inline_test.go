@@ -14,10 +14,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // readerWatch detects blocking calls on a connection's reader goroutine: fsyncs, dials and file I/O.

@@ -15,7 +15,7 @@ import (
 	"math"
 
 	"rocketd/broker/internal/clientadmin"
-	"rocketd/broker/longpoll"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
 	"rocketd/remoting"

@@ -15,10 +15,10 @@ import (
 
 	"rocketd/broker/internal/replication"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // restore stops the group, and starts it again with the master's store on the first host and new elections.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// retention.go: retention by topic. It has the configuration of the archive (internal/storage/archive), and turns the topic attributes
+// retention.go: retention by topic. It has the configuration of the archive (store/archive), and turns the topic attributes
 // reserve.time and expire.after.seconds into its policy. Deviations: LEDGER.md, tiered-storage and topic-expiry.
 
 package broker
@@ -22,10 +22,10 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/store/archive"
+	"rocketd/store/restore"
 )
 
 // ArchiveSettings configures the archive, which keeps messages after their commit log file is deleted.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"rocketd/internal/model/attribute"
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
+	"rocketd/store/archive"
 )
 
 // maxWarnedTopics limits the remark for a list of topics. The log has all warnings.

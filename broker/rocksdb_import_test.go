@@ -13,13 +13,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/rocksdb"
-	"rocketd/internal/storage/rocksdb/pending"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb"
+	"rocketd/store/rocksdb/pending"
 )
 
 // javaState builds a store as the conversion leaves it. The timer's files lack what is stored after its creation.

@@ -13,7 +13,7 @@ import (
 
 	"rocketd/broker/internal/popservice"
 	"rocketd/broker/internal/replication"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/base/run"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

@@ -13,13 +13,13 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/internal/position"
+	"rocketd/broker/internal/offsetreset"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // restarted runs a Broker on an existing disk and captures its server log.
@@ -68,7 +68,7 @@ func TestNewMessagesReachTheirGroupsAfterALoss(t *testing.T) {
 			}
 			send(w, "first")
 			require.NoError(t, b.store.AwaitFlush(t.Context(), b.store.Marks().Appended))
-			for _, group := range []string{"G", "G" + position.BroadcastSuffix, message.TransConsumerGroup} {
+			for _, group := range []string{"G", "G" + offsetreset.BroadcastSuffix, message.TransConsumerGroup} {
 				b.offsets.Commit(group, "T", 0, 21)
 			}
 			b.offsets.Commit("G", "Gone", 3, 5)
@@ -95,7 +95,7 @@ func TestNewMessagesReachTheirGroupsAfterALoss(t *testing.T) {
 				killed := left.Clone() // before the periodic save of the metadata
 				require.NoError(t, after.stop())
 				after = restarted(t, killed, &log, lazy)
-				for _, group := range []string{"G", "G" + position.BroadcastSuffix, message.TransConsumerGroup} {
+				for _, group := range []string{"G", "G" + offsetreset.BroadcastSuffix, message.TransConsumerGroup} {
 					at, _ := after.offsets.Query(group, "T", 0)
 					require.Equal(t, end, at, group)
 				}

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/internal/position"
+	"rocketd/broker/internal/offsetreset"
+	"rocketd/broker/internal/stats"
 	"rocketd/broker/internal/switchover"
-	"rocketd/broker/stats"
-	"rocketd/broker/txn"
+	"rocketd/broker/internal/transaction"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
@@ -115,7 +115,7 @@ func (b *Broker) checkSend(cfg *Config, h *protocol.SendHeader) error {
 	if err := message.ValidTopic(h.Topic); err != nil {
 		return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if message.IsForbiddenTopic(h.Topic) || h.Topic == position.StartTopic {
+	if message.IsForbiddenTopic(h.Topic) || h.Topic == offsetreset.StartTopic {
 		return protocol.Errorf(protocol.NoPermission, "Sending message to topic[%s] is forbidden.", h.Topic)
 	}
 	return nil
@@ -295,7 +295,7 @@ func (b *Broker) redirect(m *message.Message, p *sendProps) error {
 				return err
 			}
 		}
-		txn.Prepare(m)
+		transaction.Prepare(m)
 		return nil // the delay of a transactional message starts when it is committed
 	}
 	if tran := message.TranType(m.SysFlag); tran != message.TranNotType && tran != message.TranCommit {

@@ -16,8 +16,8 @@ import (
 	"errors"
 	"strconv"
 
-	"rocketd/broker/durable"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -83,7 +83,7 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 	origin, _ := back.Property(message.PropRetryTopic)
 	b.stats.SentBack(cmp.Or(origin, m.Topic), h.Group)
 	b.accounting.SentBack(h.Group, m, back.Topic)
-	b.replication.ParkUntilDurable(c, b.replication.Durability()|durable.Disk, receipt.EndOffset, nil)
+	b.replication.ParkUntilDurable(c, b.replication.Durability()|groupcommit.Disk, receipt.EndOffset, nil)
 	return nil, remoting.Parked
 }
 

@@ -19,13 +19,13 @@ import (
 
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/repeat"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // dedupFixture is a Broker whose topic T has a deduplication window of 15 s, and a producer connection.

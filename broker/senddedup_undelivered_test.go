@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // The connection of a Go producer closes while its send waits for the fsync. The record then acknowledges one send, and only one.

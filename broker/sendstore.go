@@ -9,10 +9,10 @@ import (
 	"context"
 	"sync"
 
-	"rocketd/broker/durable"
 	"rocketd/broker/internal/dedup"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/internal/statictopic"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
@@ -138,7 +138,7 @@ func (b *Broker) whenDurable(c *remoting.Call, s *pendingSend, endOffset int64, 
 	if s.isRetry {
 		// The consumer commits its offset after any status, even FLUSH_SLAVE_TIMEOUT, so its own timeout must end first.
 		c.Request().SetField(rpc.ExtAwaitDisk, "true")
-		missing |= durable.Disk
+		missing |= groupcommit.Disk
 	} else if missing == 0 || s.noWait {
 		return result, nil
 	}

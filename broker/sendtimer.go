@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // sendtimer.go: sends of scheduled (timer) messages, which have TIMER_DELAY_SEC, TIMER_DELAY_MS or TIMER_DELIVER_MS.
-// broker/delay delivers them. Java: HookUtils.transformTimerMessage, AbstractSendMessageProcessor.attachRecallHandle.
+// broker/internal/delay delivers them. Java: HookUtils.transformTimerMessage, AbstractSendMessageProcessor.attachRecallHandle.
 
 package broker
 
@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/broker/delay"
+	"rocketd/broker/internal/delay"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"

@@ -8,7 +8,7 @@ package broker
 import (
 	"strconv"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )

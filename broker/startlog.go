@@ -5,12 +5,12 @@
 package broker
 
 import (
+	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/popservice"
-	"rocketd/broker/internal/position"
 	"rocketd/protocol/message"
 )
 
-// startLog implements position.StartLog.
+// startLog implements offsetreset.StartLog.
 type startLog struct{ b *Broker }
 
 // Append only logs a failure, because consumers must be able to start while the disk is full.
@@ -19,7 +19,7 @@ func (l startLog) Append(body []byte) {
 	if !b.replication.LogMayOvertakeMetadata() || b.replication.CheckWritable() != nil {
 		return
 	}
-	m := &message.Message{Topic: position.StartTopic, BornTimestampMs: b.nowMs(), BornHost: b.storeHost, StoreHost: b.storeHost, Body: body}
+	m := &message.Message{Topic: offsetreset.StartTopic, BornTimestampMs: b.nowMs(), BornHost: b.storeHost, StoreHost: b.storeHost, Body: body}
 	if _, err := b.store.PutCopy(m); err != nil {
 		b.log.Warn().Err(err).Msg("failed to write the start offsets of a new consumer group to the commit log; slaves get them only with the metadata")
 	}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/rpc"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func holdAllGroups(cfg *Config) { cfg.SubscriptionHoldEnable, cfg.EnablePropertyFilter = true, true }

@@ -11,13 +11,13 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/filter"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 const holdGrace = time.Minute

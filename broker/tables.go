@@ -16,16 +16,16 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/access"
-	"rocketd/broker/filter"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/statictopic"
-	"rocketd/broker/meta"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/filter"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/table"
+	"rocketd/store/metadata"
 )
 
 // jsonTable describes one metadata table.
@@ -40,8 +40,8 @@ type jsonTable struct {
 }
 
 // tableFile returns a file in the config directory.
-func (b *Broker) tableFile(name string) *table.File {
-	return &table.File{
+func (b *Broker) tableFile(name string) *jsontable.File {
+	return &jsontable.File{
 		Path: filepath.Join(b.cfg.Load().StorePathRootDir, "config", name), FS: b.deps.FS, Clock: b.clock,
 		Log: b.deps.Log.With().Str("part", "meta").Logger(), Holds: b.checkMounted,
 	}
@@ -50,28 +50,28 @@ func (b *Broker) tableFile(name string) *table.File {
 // newTables creates the metadata tables that replication and the features depend on.
 func (b *Broker) newTables(cfg *Config, bloom filter.Bloom) {
 	file := b.tableFile
-	b.topics = meta.NewTopics(file(replication.TopicsFile))
+	b.topics = metadata.NewTopics(file(replication.TopicsFile))
 	b.static = statictopic.New(file(replication.MappingsFile), cfg.BrokerName, b.topics)
-	b.groups = meta.NewGroups(file(replication.GroupsFile))
+	b.groups = metadata.NewGroups(file(replication.GroupsFile))
 	b.topics.EnableJournal()
 	b.groups.EnableJournal()
 	offsets := file(replication.OffsetsFile)
 	if cfg.EnableLmq {
-		offsets = file(meta.LightOffsetsFile)
+		offsets = file(metadata.LightOffsetsFile)
 	}
 	if cfg.LightQueuesEnabled() {
 		b.topics.EnableLightQueues()
 		b.groups.EnableLightQueues()
 	}
 	offsets.Holds = b.flushBeforeProgress
-	b.offsets = meta.NewOffsets(offsets)
-	b.filters = meta.NewFilters(file("consumerFilter.json"), filterKit(bloom))
+	b.offsets = metadata.NewOffsets(offsets)
+	b.filters = metadata.NewFilters(file("consumerFilter.json"), filterKit(bloom))
 	b.subscriptions = b.newSubscriptions()
 	b.clients = b.newClients()
 	b.positions = b.newPositions(file("broadcastClients.json"), file("rewinds.json"))
-	b.levels.offsets = meta.NewDelays(file(delaysFile))
-	b.modes = meta.NewRequestModes(file(replication.ModesFile))
-	b.auth = b.newAuth(cfg, access.NewAccounts(file(replication.AccountsFile)))
+	b.levels.offsets = metadata.NewDelays(file(delaysFile))
+	b.modes = metadata.NewRequestModes(file(replication.ModesFile))
+	b.auth = b.newAuth(cfg, auth.NewAccounts(file(replication.AccountsFile)))
 }
 
 // listTables returns all metadata tables, in the order of loading.
@@ -264,9 +264,9 @@ const finalSaveTimeout = 20 * time.Second
 // runTables saves the metadata tables periodically and once more at shutdown, which leaves no journal.
 func (b *Broker) runTables(ctx context.Context) error {
 	defer b.copyOffsetsForDowngrade()
-	jobs := make([]table.Job, len(b.tables))
+	jobs := make([]jsontable.Job, len(b.tables))
 	for i, t := range b.tables {
-		jobs[i] = table.Job{Name: t.name, Every: t.saveInterval, Save: func() error {
+		jobs[i] = jsontable.Job{Name: t.name, Every: t.saveInterval, Save: func() error {
 			began := b.clock.Now()
 			err := t.save()
 			for errors.Is(err, store.ErrFlushTimeout) && ctx.Err() != nil && b.clock.Since(began) < finalSaveTimeout {
@@ -278,5 +278,5 @@ func (b *Broker) runTables(ctx context.Context) error {
 			return nil // not an error: offsets that depend on unreplicated messages are discarded at a failover
 		}}
 	}
-	return errors.Join(table.Run(ctx, b.clock, b.log, jobs...), b.topics.CloseJournal(), b.groups.CloseJournal())
+	return errors.Join(jsontable.Run(ctx, b.clock, b.log, jobs...), b.topics.CloseJournal(), b.groups.CloseJournal())
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // A release without light queues reads only consumerOffset.json, whatever enableLmq says.

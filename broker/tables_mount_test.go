@@ -13,10 +13,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // A Broker that started before its volume was mounted must not overwrite the offsets and topics on the volume.

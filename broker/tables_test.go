@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/meta"
+	"rocketd/internal/base/vfs"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 // rocketd store check covers every metadata file that the Broker loads at startup.
@@ -38,7 +38,7 @@ func TestTheCheckKnowsEveryTable(t *testing.T) {
 		if f.Damage {
 			found = append(found, f.File)
 		}
-	}, meta.CheckTables)
+	}, metadata.CheckTables)
 	require.NoError(t, err)
-	require.ElementsMatch(t, read, found, "broker/meta/check.go lists the files")
+	require.ElementsMatch(t, read, found, "store/metadata/check.go lists the files")
 }

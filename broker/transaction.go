@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"rocketd/broker/internal/checkback"
-	"rocketd/broker/txn"
+	"rocketd/broker/internal/transaction"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -60,8 +60,8 @@ func (b *Broker) newCheckSender() *checkback.Sender {
 	})
 }
 
-func (b *Broker) newTransactions() *txn.Service {
-	return txn.New(txn.Deps{
+func (b *Broker) newTransactions() *transaction.Service {
+	return transaction.New(transaction.Deps{
 		Log: unconfirmedStore{b.store}, Offsets: b.offsets, Limits: b.transactionLimits, Host: b.storeHost, Check: b.newCheckSender().Send,
 		Place: b.delayCommitted, Discard: b.accounting.Discard,
 		GiveUp: func() error {
@@ -91,12 +91,12 @@ func (b *Broker) delayCommitted(m *message.Message) {
 
 // transactionLimits returns the transaction settings clamped to usable values, because runtime updates are not
 // validated.
-func (b *Broker) transactionLimits() txn.Limits {
+func (b *Broker) transactionLimits() transaction.Limits {
 	cfg := b.cfg.Load()
 	ms := func(n, least int64) time.Duration {
 		return time.Duration(min(max(n, least), int64(time.Hour/time.Millisecond)*24*365)) * time.Millisecond
 	}
-	return txn.Limits{
+	return transaction.Limits{
 		Timeout: ms(cfg.TransactionTimeOut, 0), Every: ms(cfg.TransactionCheckInterval, 100), MaxChecks: int(cfg.TransactionCheckMax),
 		MaxAge:     time.Duration(cfg.FileReservedTime) * time.Hour,
 		OpMaxBytes: int(min(max(cfg.TransactionOpMsgMaxSize, 1), int32(cfg.MaxMessageSize/2))), OpEvery: ms(cfg.TransactionOpBatchInterval, 1),
@@ -138,7 +138,7 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 		b.replication.ParkUntilDurable(c, missing, b.store.Marks().Appended, nil)
 		return nil, remoting.Parked
 	}
-	if errors.Is(err, txn.ErrNoTarget) || errors.Is(err, txn.ErrOpsPending) {
+	if errors.Is(err, transaction.ErrNoTarget) || errors.Is(err, transaction.ErrOpsPending) {
 		return nil, protocol.Errorf(protocol.SystemError, "cannot commit or roll back the half message at %d: %v", h.CommitLogOffset, err)
 	}
 	if err != nil {

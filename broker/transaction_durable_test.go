@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func TestACommitIsNotAcknowledgedWithoutItsFsync(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // expiring is a Broker that deletes expired files at any hour. Its clock can jump, and it runs in a synctest bubble.

@@ -30,7 +30,7 @@ type Entry struct {
 	Codes  []int32
 }
 
-// Ledger lists the known differences from Apache RocketMQ. The rules in internal/tools/differences decide which of them
+// Ledger lists the known differences from Apache RocketMQ. The rules in tools/migrate decide which of them
 // `rocketd migrate check` prints.
 var Ledger = slices.Concat(unsupportedLedger, clientLedger, grpcLedger, liteLedger, storeLedger, replicationLedger, accessLedger,
 	controllerLedger, dledgerLedger, configLedger, adminLedger, java4Ledger)

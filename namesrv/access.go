@@ -9,7 +9,7 @@ import (
 	"context"
 	"errors"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -32,10 +32,10 @@ type AccessSettings struct {
 }
 
 func (s *AccessSettings) validateAccess() error {
-	if _, err := access.AlternateKeys(s.InnerAlternateCredentials); err != nil || !s.AuthenticationEnabled {
+	if _, err := auth.AlternateKeys(s.InnerAlternateCredentials); err != nil || !s.AuthenticationEnabled {
 		return err
 	}
-	_, err := access.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials)
+	_, err := auth.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials)
 	if err == nil && s.signer() == nil {
 		err = errors.New("namesrvAuthenticationEnabled=true needs the innerClientAuthenticationCredentials of the Brokers: otherwise no Broker could register")
 	}
@@ -48,20 +48,20 @@ func (s *AccessSettings) signer() remoting.Signer {
 	if !s.AuthenticationEnabled {
 		return nil
 	}
-	keys, _ := access.InnerKeys(s.InnerClientCredentials) // validateAccess reports the error
+	keys, _ := auth.InnerKeys(s.InnerClientCredentials) // validateAccess reports the error
 	return keys.Signer()
 }
 
 // check returns the interceptor that rejects unauthenticated changes, or nil if authentication is off.
-func (s *AccessSettings) check(audit *access.Audit) access.Check {
+func (s *AccessSettings) check(audit *auth.Audit) auth.Check {
 	if !s.AuthenticationEnabled {
 		return nil
 	}
-	users, _ := access.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials) // validateAccess reports the error
-	guard := &access.Guard{Accounts: access.Copy{Users: users}.Accounts()}
+	users, _ := auth.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials) // validateAccess reports the error
+	guard := &auth.Guard{Accounts: auth.Copy{Users: users}.Accounts()}
 	// These cannot fail: validateAccess has already parsed both credentials.
-	inner, _ := access.InnerKeys(s.InnerClientCredentials)
-	alternate, _ := access.AlternateKeys(s.InnerAlternateCredentials)
+	inner, _ := auth.InnerKeys(s.InnerClientCredentials)
+	alternate, _ := auth.AlternateKeys(s.InnerAlternateCredentials)
 	guard.AcceptRotating(inner, alternate)
 	return audit.Watch(func(ctx context.Context, c *remoting.Call) error {
 		if !changes(c.Request().Code) {
@@ -77,5 +77,5 @@ func changes(code int32) bool {
 	case protocol.RegisterBroker, protocol.UnregisterBroker, protocol.BrokerHeartbeat, protocol.QueryDataVersion:
 		return true
 	}
-	return access.Administers(code)
+	return auth.Administers(code)
 }

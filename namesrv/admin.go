@@ -20,9 +20,9 @@ import (
 
 	"rocketd/compat"
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // alwaysBlacklisted are the keys that cannot be updated, whatever configBlackList says.

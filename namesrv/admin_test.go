@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 const confPath = "/ns/namesrv.conf"

@@ -11,10 +11,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"rocketd/certs"
-	"rocketd/link"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/base/certs"
+	"rocketd/internal/monitoring/web"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // Config holds one NameServer's settings. The tags are the keys of a Java namesrv.conf.
@@ -76,7 +76,7 @@ type Config struct {
 	AccessSettings
 	remoting.ServerConfig
 	certs.TLSConfig
-	link.InnerConfig
+	innerlink.InnerConfig
 	web.ExporterConfig // metrics exporter keys, which Java's NameServer reads for its embedded controller
 }
 
@@ -103,7 +103,7 @@ func DefaultConfig() Config {
 		MaxKVConfigBytes:               16 << 20,
 		ServerConfig:                   remoting.DefaultServerConfig(),
 		TLSConfig:                      certs.DefaultTLSConfig(),
-		InnerConfig:                    link.DefaultInnerConfig(),
+		InnerConfig:                    innerlink.DefaultInnerConfig(),
 		ExporterConfig:                 exporter,
 	}
 }

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/table"
 )
 
 // maxAbsentMembers limits how many unregistered Brokers are remembered. The longest absent one is dropped first.
@@ -62,7 +62,7 @@ func knownBrokersPath(kvConfigPath string) string {
 }
 
 // load reads the saved list of Brokers, and returns those that were registered when the NameServer stopped.
-func (r *knownBrokers) load(file *table.File, nowMs int64) (expected []diagnostics.Member, err error) {
+func (r *knownBrokers) load(file *jsontable.File, nowMs int64) (expected []diagnostics.Member, err error) {
 	err = file.Load(func(text []byte) error {
 		var saved knownBrokersFile
 		if err := fastjson.Unmarshal(text, &saved); err != nil {
@@ -233,7 +233,7 @@ func compareMembers(a, b diagnostics.Member) int {
 
 // save writes the list of Brokers if it has changed. All but the stopped ones are saved as registered, so that the doctor
 // gives them time to return after a restart.
-func (r *knownBrokers) save(file *table.File) error {
+func (r *knownBrokers) save(file *jsontable.File) error {
 	r.mu.Lock()
 	if !r.unsaved {
 		r.mu.Unlock()

@@ -18,10 +18,10 @@ import (
 	"sync/atomic"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/table"
-	"rocketd/vfs"
 )
 
 // kvTable is namespace -> key -> value. A published table is immutable.
@@ -40,7 +40,7 @@ func (t kvTable) bytes() int {
 
 // kvStore holds the NameServer's key-value configuration in memory and persists it in kvConfig.json.
 type kvStore struct {
-	file *table.File
+	file *jsontable.File
 
 	table   atomic.Pointer[kvTable] // the current key-value configuration; readers take no lock
 	writing sync.Mutex              // serializes changes, including the file write
@@ -52,7 +52,7 @@ type kvFile struct {
 
 // openKV loads the table. If only the backup has it, the file is rewritten, because the Java NameServer does not read
 // the backup.
-func openKV(file *table.File) (*kvStore, error) {
+func openKV(file *jsontable.File) (*kvStore, error) {
 	kv := &kvStore{file: file}
 	settings := kvTable{}
 	err := file.Load(func(text []byte) error {

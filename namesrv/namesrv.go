@@ -21,12 +21,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/table"
-	"rocketd/vfs"
 )
 
 // Deps are the server's external dependencies.
@@ -61,7 +61,7 @@ type Server struct {
 	started  time.Time
 	warmUp   warmUp
 
-	knownBrokersFile *table.File
+	knownBrokersFile *jsontable.File
 	noRoute          diagnostics.Rejections // counts route queries for unknown topics, for mqadmin doctor
 	noRetryRoute     diagnostics.Rejections // route queries of consumers that no Broker has registered
 	rejections       *diagnostics.Recorder
@@ -89,12 +89,12 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	cfg.KeepTLS(s.log)
 	cfg.ApplyConnLimits()
 	s.cfg.Store(&cfg)
-	kv, err := openKV(&table.File{Path: cfg.KVConfigPath, FS: s.fs, Clock: s.clock, Log: s.log, Dispensable: true})
+	kv, err := openKV(&jsontable.File{Path: cfg.KVConfigPath, FS: s.fs, Clock: s.clock, Log: s.log, Dispensable: true})
 	if err != nil {
 		return nil, err
 	}
 	s.kv = kv
-	s.knownBrokersFile = &table.File{Path: knownBrokersPath(cfg.KVConfigPath), FS: s.fs, Clock: s.clock, Log: s.log, Dispensable: true}
+	s.knownBrokersFile = &jsontable.File{Path: knownBrokersPath(cfg.KVConfigPath), FS: s.fs, Clock: s.clock, Log: s.log, Dispensable: true}
 	expected, err := s.registry.known.load(s.knownBrokersFile, s.nowMs())
 	if err != nil {
 		s.log.Warn().Err(err).Msg("failed to read the saved list of known Brokers; the NameServer starts with an empty list")

@@ -21,10 +21,10 @@ import (
 
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

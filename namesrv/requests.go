@@ -8,7 +8,7 @@ package namesrv
 import (
 	"context"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -19,7 +19,7 @@ const maxConcurrentHandlers = 16
 // requests registers the handlers and the permissions that they require. These are the permissions that Java Brokers
 // require for the same request code, or else List on all topics or a permission on the cluster.
 func (s *Server) requests(intercept func(ctx context.Context, c *remoting.Call) error) *remoting.Mux {
-	audit := access.NewAudit(s.log, s.clock, access.DryRun{All: s.config().AuthenticationDryRun})
+	audit := auth.NewAudit(s.log, s.clock, auth.DryRun{All: s.config().AuthenticationDryRun})
 	m := remoting.NewMux(s.log, remoting.WithInterceptor(intercept), remoting.WithInterceptor(s.config().check(audit)), audit.Changes(), remoting.WithRejections(s.rejections))
 	// route queries never block, so they run on the connection's reader goroutine
 	route := remoting.NewLane("route", 0, true)

@@ -9,8 +9,8 @@ import (
 	"maps"
 	"slices"
 
-	"rocketd/access"
-	"rocketd/internal/model/acl"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/acl"
 )
 
 const maxRememberedMasters = 1000
@@ -23,7 +23,7 @@ type masterAccounts struct {
 // isBlank reports whether a master has only Super users without policies, as created by its configuration.
 func (m masterAccounts) isBlank() bool {
 	for _, account := range m.table {
-		if account.User.UserType != access.SuperUser || account.ACL != nil {
+		if account.User.UserType != auth.SuperUser || account.ACL != nil {
 			return false
 		}
 	}
@@ -106,8 +106,8 @@ func tablesOf(masters map[string]masterAccounts) (tables []acl.Table) {
 	return tables
 }
 
-func (m *accountMerger) accounts() *access.Accounts {
-	var c access.Copy
+func (m *accountMerger) accounts() *auth.Accounts {
+	var c auth.Copy
 	for _, account := range m.view {
 		c.Users = append(c.Users, account.User)
 		if account.ACL != nil {

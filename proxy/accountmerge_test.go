@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
-	"rocketd/internal/model/acl"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/acl"
 	"rocketd/protocol"
 )
 
@@ -20,7 +20,7 @@ import (
 func polled(text string) map[string]masterAccounts {
 	masters := map[string]masterAccounts{}
 	for word := range strings.FieldsSeq(text) {
-		users := []protocol.UserInfo{{Username: "inner", UserType: access.SuperUser}}
+		users := []protocol.UserInfo{{Username: "inner", UserType: auth.SuperUser}}
 		for user := range strings.FieldsFuncSeq(word[3:], func(r rune) bool { return r == ',' }) {
 			name, password, _ := strings.Cut(user, "=")
 			users = append(users, protocol.UserInfo{Username: name, Password: password})

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"rocketd/access"
-	"rocketd/internal/model/acl"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/acl"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -62,9 +62,9 @@ const (
 type Accounts struct {
 	cluster   *Cluster
 	keys      remoting.Credentials
-	guard     atomic.Pointer[access.Guard]
+	guard     atomic.Pointer[auth.Guard]
 	firstPoll chan struct{}
-	unloaded  *access.Guard // the guard without users that is in effect until a master responds; nil in a dry run
+	unloaded  *auth.Guard // the guard without users that is in effect until a master responds; nil in a dry run
 
 	alternate remoting.Credentials // second internal credentials, set only during a rotation
 	state     *accountsState       // polling state, used only by the Run goroutine
@@ -88,21 +88,21 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 	if !cfg.AuthenticationEnabled && !cfg.SignsForAnybody {
 		return nil, nil
 	}
-	keys, err := access.InnerKeys(cfg.InnerClientCredentials)
+	keys, err := auth.InnerKeys(cfg.InnerClientCredentials)
 	if err == nil && keys.AccessKey == "" {
 		keys, err = toolCredentials()
 	}
-	authnWhitelist, authnErr := access.ParseWhitelist("authenticationWhitelist", cfg.AuthenticationWhitelist)
-	authzWhitelist, authzErr := access.ParseWhitelist("authorizationWhitelist", cfg.AuthorizationWhitelist)
-	alternate, alternateErr := access.AlternateKeys(cfg.InnerAlternateCredentials)
+	authnWhitelist, authnErr := auth.ParseWhitelist("authenticationWhitelist", cfg.AuthenticationWhitelist)
+	authzWhitelist, authzErr := auth.ParseWhitelist("authorizationWhitelist", cfg.AuthorizationWhitelist)
+	alternate, alternateErr := auth.AlternateKeys(cfg.InnerAlternateCredentials)
 	if err := errors.Join(err, alternateErr, authnErr, authzErr); err != nil {
 		return nil, err
 	}
 	a := &Accounts{cluster: cl, keys: keys, firstPoll: make(chan struct{}), alternate: alternate, state: new(accountsState)}
-	a.guard.Store(&access.Guard{
-		Accounts: access.Copy{}.Accounts(), Inner: keys.Signer(), Cluster: cmp.Or(cfg.ClusterName, "DefaultCluster"),
+	a.guard.Store(&auth.Guard{
+		Accounts: auth.Copy{}.Accounts(), Inner: keys.Signer(), Cluster: cmp.Or(cfg.ClusterName, "DefaultCluster"),
 		Authorize: cfg.AuthorizationEnabled, Unsigned: authnWhitelist, Unasked: authzWhitelist,
-		Audit: access.NewAudit(cl.log, wall, access.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun}),
+		Audit: auth.NewAudit(cl.log, wall, auth.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun}),
 	})
 	if !cfg.AuthenticationDryRun {
 		a.unloaded = a.Guard()
@@ -120,13 +120,13 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 }
 
 // Guard returns the guard with the latest accounts. Use it as Deps.Guard.
-func (a *Accounts) Guard() *access.Guard { return a.guard.Load() }
+func (a *Accounts) Guard() *auth.Guard { return a.guard.Load() }
 
 var errUsersUnavailable = protocol.Errorf(protocol.ServiceNotAvailable,
 	"the Proxy cannot authenticate clients until it has fetched the users from a master; see its proxy.log")
 
 // checkUsersLoaded returns an error if guard rejects every user only because no master has responded yet.
-func (s *Server) checkUsersLoaded(guard *access.Guard) error {
+func (s *Server) checkUsersLoaded(guard *auth.Guard) error {
 	if cluster, ok := s.Brokers.(*Cluster); ok && guard != nil && cluster.accounts != nil && guard == cluster.accounts.unloaded {
 		return errUsersUnavailable
 	}
@@ -197,7 +197,7 @@ func (a *Accounts) poll(ctx context.Context, addr string) (masterAccounts, error
 	if err != nil {
 		return masterAccounts{}, err
 	}
-	c, err := access.Fetch(addr, a.keys, a.alternate, func(addr string, req *protocol.Command) ([]byte, error) { return cluster.Call(ctx, addr, req) })
+	c, err := auth.Fetch(addr, a.keys, a.alternate, func(addr string, req *protocol.Command) ([]byte, error) { return cluster.Call(ctx, addr, req) })
 	if err != nil {
 		return masterAccounts{}, err
 	}

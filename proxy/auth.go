@@ -17,12 +17,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 )
 
-func (s *Server) guard() *access.Guard {
+func (s *Server) guard() *auth.Guard {
 	if s.Guard == nil {
 		return nil
 	}
@@ -30,7 +30,7 @@ func (s *Server) guard() *access.Guard {
 }
 
 // authenticate returns the user named in a call's metadata, and an error if the signature of x-mq-date-time is wrong.
-func authenticate(guard *access.Guard, md metadata.MD) (user string, err error) {
+func authenticate(guard *auth.Guard, md metadata.MD) (user string, err error) {
 	value := func(key string) string {
 		if values := md.Get(key); len(values) > 0 {
 			return values[len(values)-1] // last value, as in Java: the Go client adds one per send attempt
@@ -89,7 +89,7 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 		}
 		return err
 	}
-	err = guard.Audit.Refuse(access.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
+	err = guard.Audit.Refuse(auth.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
 	if denied, ok := errors.AsType[*protocol.Error](err); ok {
 		who.denial = diagnostics.DenialOf(err)
 		return reject(v2.Code_UNAUTHORIZED, "%s", denied.Remark)
@@ -104,9 +104,9 @@ func (s *Server) brokerContext(ctx context.Context) context.Context {
 		return ctx
 	}
 	if who, ok := ctx.Value(callerKey{}).(*caller); ok && !who.whitelisted {
-		return access.As(ctx, who.user)
+		return auth.As(ctx, who.user)
 	}
-	return access.AsItself(ctx)
+	return auth.AsItself(ctx)
 }
 
 // asServer returns a context for a request with the Proxy's own permissions. The client must not see the response.

@@ -15,8 +15,6 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
-	"rocketd/certs"
 	"rocketd/compat"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
@@ -98,7 +96,7 @@ func NewCluster(nameServers func() []string, tls *certs.Client, log zerolog.Logg
 	return cl
 }
 
-func (cl *Cluster) guard() *access.Guard {
+func (cl *Cluster) guard() *auth.Guard {
 	if cl.accounts == nil {
 		return nil
 	}
@@ -143,7 +141,7 @@ type Broker interface {
 	IsMaster() bool
 	ToldAddr() string // the address that the Broker registers with the NameServers
 	NameServers() []string
-	Guard() *access.Guard
+	Guard() *auth.Guard
 	HostFor(client netip.Addr) string // the host at which that client can reach the Broker
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
+	"rocketd/internal/monitoring/web"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // The values of proxyMode, which are case-insensitive.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"sync"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/base/textfile"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 )
 
 // loadJSON loads text, in which ~ stands for a line break.
@@ -59,7 +59,7 @@ func TestConfigSyntaxThatJavaAccepts(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, report.Warnings)
 	require.Equal(t, []string{"grpcThreadPoolNums"}, report.Ignored)
-	keys, err := access.InnerKeys(cfg.InnerClientCredentials)
+	keys, err := auth.InnerKeys(cfg.InnerClientCredentials)
 	require.NoError(t, err)
 	require.Equal(t, "a b}", keys.SecretKey)
 	want := DefaultConfig()

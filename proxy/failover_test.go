@@ -20,7 +20,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
 	"rocketd/namesrv"
@@ -29,7 +30,6 @@ import (
 	relaying "rocketd/proxy/internal/relay"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 const scriptedNameServer = "127.0.0.1:9876"
@@ -50,7 +50,7 @@ func withScriptedCluster(t *testing.T, test func(*testing.T, *scriptedCluster)) 
 	synctest.Test(t, func(t *testing.T) {
 		c := &scriptedCluster{t: t, rejections: diagnostics.NewRecorder(clockwork.NewRealClock(), zerolog.Nop())}
 		c.startNameServer()
-		noGuard := func() *access.Guard { return nil }
+		noGuard := func() *auth.Guard { return nil }
 		c.Cluster = backend.NewCluster(backend.Config{
 			NameServers: func() []string { return []string{scriptedNameServer} }, Guard: noGuard, Dial: c.Dial,
 			IsClientCall: func(context.Context) bool { return true },

@@ -17,12 +17,12 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
 )
 
 // isMessaging reports whether a method belongs to RocketMQ's API. Health checks and reflection need no credentials.
-func isMessaging(method string) bool { return strings.HasPrefix(method, "/"+access.GRPCPrefix) }
+func isMessaging(method string) bool { return strings.HasPrefix(method, "/"+auth.GRPCPrefix) }
 
 // admit returns an error if the caller in ctx has no client id or may not send req.
 func (s *Server) admit(ctx context.Context, req any) error {

@@ -14,14 +14,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"rocketd/access"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
+	"rocketd/rmqtest/internal/testparts"
 )
 
 const (
@@ -40,7 +40,7 @@ func callBroker(t *testing.T, srv *rmqtest.Server, req *protocol.Command, body a
 		req.Body, err = fastjson.Marshal(body)
 		require.NoError(t, err)
 	}
-	resp, err := rpc.Check(testparts.Of(srv).Broker.Handle(access.AsItself(t.Context()), nil, req))
+	resp, err := rpc.Check(testparts.Of(srv).Broker.Handle(auth.AsItself(t.Context()), nil, req))
 	require.NoError(t, err)
 	return resp.Body
 }

@@ -16,7 +16,7 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"rocketd/broker/filter"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

@@ -15,16 +15,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/internal/testing/testkit"
 	"rocketd/internal/testing/testkit/bubble"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/vfs"
 )
 
 // electedGroup is the network of three Brokers, such as "10.7.0.". Tests that run in parallel need different ones.

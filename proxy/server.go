@@ -26,7 +26,7 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/tap"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/memlimit"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
@@ -40,7 +40,7 @@ import (
 // Deps holds the dependencies of a Server.
 type Deps struct {
 	Brokers Brokers
-	Guard   func() *access.Guard // access control is disabled if Guard is nil or returns nil
+	Guard   func() *auth.Guard // access control is disabled if Guard is nil or returns nil
 	Clock   clockwork.Clock
 	Log     zerolog.Logger
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 )
 

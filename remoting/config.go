@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"time"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 )
 

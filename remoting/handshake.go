@@ -13,7 +13,7 @@ import (
 	"os"
 	"time"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/rawconn"
 	"rocketd/internal/model/diagnostics"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/testing/testkit"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/remoting/remotingtest"
 )

@@ -17,8 +17,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/internal/testing/testparts"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/rmqtest/internal/testparts"
 )
 
 const loopback = "127.0.0.1"

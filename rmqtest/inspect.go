@@ -13,8 +13,8 @@ import (
 	"io"
 	"slices"
 
-	"rocketd/access"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -170,7 +170,7 @@ func (s *Server) Clients(group string) int {
 
 // call sends an admin request to the Broker and decodes the response into body, unless body is nil.
 func (s *servers) call(req *protocol.Command, body any) error {
-	ctx, cancel := context.WithTimeout(access.AsItself(context.Background()), waitTimeout)
+	ctx, cancel := context.WithTimeout(auth.AsItself(context.Background()), waitTimeout)
 	defer cancel()
 	resp, err := s.broker.Handle(ctx, nil, req)
 	switch {

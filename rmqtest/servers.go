@@ -18,11 +18,11 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/run"
-	"rocketd/internal/testing/testparts"
+	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/vfs"
+	"rocketd/rmqtest/internal/testparts"
 )
 
 type servers struct {

@@ -18,8 +18,8 @@ import (
 	"rocketd/broker"
 	"rocketd/conf/javakeys"
 	"rocketd/internal/base/settings"
+	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
-	"rocketd/vfs"
 )
 
 // Option configures the servers of Start or Run.

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const (

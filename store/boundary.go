@@ -10,8 +10,8 @@ import (
 	"errors"
 	"sync"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // VerifiedRecord is like Record, for an untrusted offset sent by a client. It also returns ErrNotFound for a forged

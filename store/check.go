@@ -12,8 +12,8 @@ import (
 	"path"
 	"syscall"
 
-	"rocketd/internal/storage/dirlock"
-	"rocketd/vfs"
+	"rocketd/internal/base/dirlock"
+	"rocketd/internal/base/vfs"
 )
 
 // Finding is one result of a check, for a position in a file.

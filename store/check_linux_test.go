@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // Check and Repair hold the directory lock during the additional steps of other packages, too; otherwise a Broker could

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 func findings(t *testing.T, fsys vfs.FS, cfg Config) (lines []string, damaged int) {

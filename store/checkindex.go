@@ -12,8 +12,8 @@ import (
 	"path"
 	"strings"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func (c *checker) checkIndex() error {

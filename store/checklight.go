@@ -11,8 +11,8 @@ import (
 	"path"
 	"strings"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // hadLightQueues reports whether rocketd or Java has run on a store with light queues. `rocketd store` may be used

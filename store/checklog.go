@@ -9,8 +9,8 @@ import (
 	"errors"
 	"fmt"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // openLog maps the segments for reading.

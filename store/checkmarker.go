@@ -13,7 +13,7 @@ import (
 	"io/fs"
 	"path"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const fullScanHint = "the next start reads the whole commit log"

@@ -13,7 +13,7 @@ import (
 	"path"
 	"sync"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const checkpointBytes = 4096

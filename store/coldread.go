@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// coldread.go: connects the commit log to internal/storage/coldread, and tells it which old records are about to be read.
+// coldread.go: connects the commit log to store/coldread, and tells it which old records are about to be read.
 
 package store
 
@@ -9,8 +9,8 @@ import (
 	"iter"
 	"slices"
 
-	"rocketd/internal/storage/coldread"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/coldread"
 )
 
 const (

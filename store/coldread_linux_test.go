@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/coldread"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/coldread"
 )
 
 func TestColdReadsLoadOnlyTheirRecords(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 
 	"rocketd/internal/base/notify"
-	"rocketd/internal/storage/coldread"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/coldread"
 )
 
 type commitLog struct {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// commits.go: scans the end of the commit log for committed transactional messages, for the recovery in broker/txn.
+// commits.go: scans the end of the commit log for committed transactional messages, for the recovery in broker/internal/transaction.
 
 package store
 
 import (
 	"sync/atomic"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // recordedCommits tracks which transaction commits are known to have op records, so that recovery need not scan them.

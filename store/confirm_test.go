@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // A message becomes visible, and AwaitFlush returns, only once the confirm offset has passed it.

@@ -8,8 +8,8 @@ package store
 import (
 	"errors"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // CheckpointConfirmOffset keeps the checkpoint's confirm offset at the last fsynced record boundary from now on. A Java

@@ -17,7 +17,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // spareName is the file that backs up data while it is rewritten after a failed fsync (docs/format/mark.md).

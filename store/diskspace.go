@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const (

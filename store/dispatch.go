@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // dispatchLinger is the shortest time that the dispatcher waits to batch work. At 50,000 messages per second a batch

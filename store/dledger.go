@@ -16,8 +16,8 @@ import (
 	"sync"
 
 	"rocketd/compat"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 const dledgerDirPrefix = "dledger-"

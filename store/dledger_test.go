@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func dledgerConfig() Config {

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 const (

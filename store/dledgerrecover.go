@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // planTakeover adapts the plan to a DLedger store that Java has used, and fails if the commit log lacks committed

@@ -16,9 +16,9 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/internal/storage/dirlock"
+	"rocketd/internal/base/dirlock"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // Dump prints an overview of the data directory or, if name is set, the contents of that file. name is relative to the

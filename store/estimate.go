@@ -4,7 +4,7 @@
 
 package store
 
-import "rocketd/vfs"
+import "rocketd/internal/base/vfs"
 
 // Sampling stops after this many entries, or this many matches.
 const (

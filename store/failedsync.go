@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
 )
 
 // An fsync of any kind of file fails, and the kernel evicts the pages. Readers miss nothing until shutdown. The Broker

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // GetStatus is the outcome of a Get.

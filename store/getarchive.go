@@ -10,8 +10,8 @@ import (
 	"math"
 	"slices"
 
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol/message"
+	"rocketd/store/archive"
 )
 
 // errTrimmed means that retention has deleted a segment during a read, which must be repeated in the archive.

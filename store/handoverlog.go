@@ -10,17 +10,17 @@ import (
 	"path"
 	"slices"
 
-	"rocketd/internal/storage/handover"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/layout"
 )
 
-func init() { handover.OpenLog = openOfflineLog }
+func init() { layout.OpenLog = openOfflineLog }
 
-// offlineLog implements handover.Log.
+// offlineLog implements layout.Log.
 type offlineLog struct{ *checker }
 
-func openOfflineLog(fsys vfs.FS, config any) (handover.Log, error) {
+func openOfflineLog(fsys vfs.FS, config any) (layout.Log, error) {
 	cfg, _ := config.(Config)
 	if err := checkFeatures(fsys, &cfg); err != nil {
 		return nil, err

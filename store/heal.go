@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // healing is a store whose consume queues a test corrupts, with the expected messages.

@@ -19,8 +19,8 @@ import (
 	"unsafe"
 
 	"rocketd/compat"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // indexStamp is the time layout of index file names; the dot is removed, as in Java.

@@ -12,7 +12,7 @@ import (
 	"math"
 	"sort"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"rocketd/compat"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // maxPendingKeys limits the key hashes that wait for the dispatcher. Beyond it, the dispatcher parses the records

@@ -11,7 +11,7 @@ import (
 	"io/fs"
 	"runtime"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // newWithDirtyIndex returns a store with keys all over its hash slots, after that many requested fsyncs.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func TestLongListWithEmptyAndRepeatedNamesIsDispatchedOnce(t *testing.T) {

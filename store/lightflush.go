@@ -18,13 +18,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/layout"
 )
 
 const (
 	// spillEntries is the number of entries in memory from which a queue is worth its own file.
-	spillEntries = handover.SpillEntries
+	spillEntries = layout.SpillEntries
 	// spillBehindBytes is the age of an entry, in commit log bytes, at which its queue is spilled. It bounds what Java
 	// has to scan after a crash of rocketd.
 	spillBehindBytes = 4 << 30

@@ -21,14 +21,14 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"rocketd/internal/storage/handover"
 	"rocketd/protocol/message"
+	"rocketd/store/layout"
 )
 
 const (
 	maxLightNameBytes = 255 // the name is a directory name
 	// maxLightQueues bounds the memory if enableLmqQuota is off.
-	maxLightQueues = handover.MaxLightQueues
+	maxLightQueues = layout.MaxLightQueues
 )
 
 var (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func lightConfig(root string) Config {

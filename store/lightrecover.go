@@ -12,8 +12,8 @@ import (
 	"maps"
 	"slices"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // dropForeignLightSnapshot removes the snapshot if another Broker, or a repair, has changed the store since it was

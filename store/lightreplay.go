@@ -8,8 +8,8 @@ package store
 import (
 	"strings"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // replay applies a stored record to the light queues and adds to l.arrivals. If only is not nil, it skips the other

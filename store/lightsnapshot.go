@@ -11,14 +11,14 @@ import (
 	"hash/crc32"
 	"path"
 
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/layout"
 )
 
 const (
-	lightSnapshotName  = handover.LightFile
-	lightSnapshotMagic = handover.LightMagic
-	lightSnapshotHead  = handover.LightHeadBytes
+	lightSnapshotName  = layout.LightFile
+	lightSnapshotMagic = layout.LightMagic
+	lightSnapshotHead  = layout.LightHeadBytes
 )
 
 var errLightSnapshot = errors.New("the snapshot of the light queues is damaged")
@@ -33,7 +33,7 @@ func (l *lightQueues) saveSnapshot(queues []*lightQueue, end, lastMs int64) erro
 	}
 	b := make([]byte, 0, l.snapshotBytes+l.snapshotBytes/8+64)
 	err := vfs.Guard(func() error {
-		b = handover.AppendLightHeader(b, end, l.s.log.tailSum(end), l.s.queues.fileSize, len(queues))
+		b = layout.AppendLightHeader(b, end, l.s.log.tailSum(end), l.s.queues.fileSize, len(queues))
 		return nil
 	})
 	if err != nil {
@@ -49,7 +49,7 @@ func (l *lightQueues) saveSnapshot(queues []*lightQueue, end, lastMs int64) erro
 	if inFiles.offset < end {
 		inFiles.ms, _ = l.s.storeTimeAt(inFiles.offset)
 	}
-	handover.PutLightChecksum(b)
+	layout.PutLightChecksum(b)
 	if err := l.s.disk.runRetrying(func() error { return vfs.WriteFileAtomic(l.s.Files(), l.s.lightSnapshotPath(), b) }); err != nil {
 		return err
 	}
@@ -76,12 +76,12 @@ func (q *lightQueue) appendTo(b []byte, entries []cqEntry) []byte {
 	if len(files) > 0 {
 		base = files[0].base
 	}
-	b = handover.AppendLightQueue(b, handover.LightQueue{
+	b = layout.AppendLightQueue(b, layout.LightQueue{
 		Name: q.topic, Created: q.created, LastMs: q.lastMs.Load(), Min: q.min.Load(), Written: q.written, Base: base, Files: int64(len(files)), Entries: len(entries),
 	})
 	previous := q.created
 	for _, u := range entries {
-		b = handover.AppendLightEntry(b, previous, u.phyOffset, u.size, u.tagsCode)
+		b = layout.AppendLightEntry(b, previous, u.phyOffset, u.size, u.tagsCode)
 		previous = u.phyOffset
 	}
 	return b

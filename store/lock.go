@@ -14,8 +14,8 @@ import (
 	"path"
 	"syscall"
 
-	"rocketd/internal/storage/dirlock"
-	"rocketd/vfs"
+	"rocketd/internal/base/dirlock"
+	"rocketd/internal/base/vfs"
 )
 
 // lockName is the lock file that prevents a second Broker from using the directory.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // pathSeparator separates the paths in a configuration value, as in Java.

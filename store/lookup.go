@@ -8,8 +8,8 @@ package store
 import (
 	"errors"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // QueueRange returns the min offset and the exclusive max offset that clients can read in a consume queue. The range

@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"rocketd/internal/base/run"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"path"
 	"slices"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // errGone means that a file of the store was removed or replaced while in use. The store rejects writes until restart.

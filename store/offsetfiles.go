@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // offsetFile is a commit log or consume queue file, whose name is its start offset.

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 func TestAStoreOpensAfterACrashDuringASpaceProbe(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"sync"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // openFiles holds the open consume queue files in a ring, evicted with the CLOCK algorithm: the hand skips a file that

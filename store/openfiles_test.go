@@ -14,8 +14,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
 )
 
 // descriptors is a disk that counts the open consume queue files.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // pageWatcher is a file system that records which commit log bytes were paged in.

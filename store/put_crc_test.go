@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // With enabledAppendPropCRC every record has a __CRC32# checksum. With forceVerifyPropCRC recovery detects a corrupt

@@ -11,11 +11,11 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 
-	"rocketd/internal/storage/handover"
+	"rocketd/store/layout"
 )
 
 // cqEntryBytes is the size of a consume queue entry on disk.
-const cqEntryBytes = handover.EntryBytes
+const cqEntryBytes = layout.EntryBytes
 
 // cqEntry is a consume queue entry. Java: CqUnit.
 type cqEntry struct {
@@ -26,14 +26,14 @@ type cqEntry struct {
 
 // blank is the entry for a queue offset without a message. It pads a queue that starts in the middle of a file, and
 // replaces a record that the commit log has lost.
-var blank = cqEntry{size: handover.BlankSize}
+var blank = cqEntry{size: layout.BlankSize}
 
 func (u cqEntry) isBlank() bool { return u == blank }
 
 // valid reports whether an entry read from a file was ever written; unwritten space is zeros.
 func (u cqEntry) valid() bool { return u.phyOffset >= 0 && u.size > 0 }
 
-func (u cqEntry) put(b []byte) { handover.PutEntry(b, u.phyOffset, u.size, u.tagsCode) }
+func (u cqEntry) put(b []byte) { layout.PutEntry(b, u.phyOffset, u.size, u.tagsCode) }
 
 func decodeCQEntry(b []byte) cqEntry {
 	return cqEntry{

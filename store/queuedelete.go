@@ -9,8 +9,8 @@ import (
 	"path"
 	"slices"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // DeleteTopic deletes the consume queues of a topic, in memory and on disk. The records stay in the commit log until

@@ -14,8 +14,8 @@ import (
 	"path"
 	"slices"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 type queueFiles struct {

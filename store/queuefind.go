@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // queueDir is a consume queue's directory and its files.

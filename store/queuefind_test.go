@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const manyTopics = 2 * minParallelCalls

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // leftovers holds, by topic, the deleted queues whose files are not removed yet. A new queue with the same id

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strconv"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // warnFunc logs that a file was repaired or ignored, and why.

@@ -11,7 +11,7 @@ import (
 	"path"
 	"slices"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // syncfsThreshold is the number of dirty files from which syncfs pays off, although it also flushes other programs'

@@ -17,8 +17,8 @@ import (
 
 	"github.com/puzpuzpuz/xsync/v4"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // MaxQueueID is the highest queue id that the store accepts.

@@ -10,9 +10,9 @@ import (
 	"errors"
 	"fmt"
 
-	"rocketd/internal/storage/coldread"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/coldread"
 )
 
 // ReadRaw copies commit log bytes starting at phyOffset into b, at most up to the end of the segment. It returns 0 at

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // The Broker saves a tombstone in OnQueueRecreated. Without one, it does not restore a queue whose deletion a failover undoes.

@@ -17,9 +17,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/layout"
 )
 
 type recovery struct {
@@ -50,7 +50,7 @@ type recovery struct {
 	ahead      readAhead
 
 	afterConversion bool
-	converted       handover.Recovery // zero unless afterConversion
+	converted       layout.Recovery // zero unless afterConversion
 
 	indexFull error // the disk-full error that stopped indexing during the scan, or nil
 }

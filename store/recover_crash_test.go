@@ -15,9 +15,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // FuzzSegment opens a store whose only segment starts with arbitrary bytes, after a crash or a clean shutdown. Open

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/internal/storage/archive"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/archive"
 )
 
 // openQueues opens the consume queues from the queue list, or else from their directories.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
 )
 
 // newStoppedWithOldQueue is like newStopped, but queue 1 has only the first messages, in the oldest part of the commit

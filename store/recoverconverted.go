@@ -12,13 +12,13 @@ import (
 	"path"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/layout"
 )
 
 // planConverted adapts the plan if a conversion has left its file. It modifies nothing.
 func (r *recovery) planConverted() error {
-	name := path.Join(r.s.root, handover.RecoveryFile)
+	name := path.Join(r.s.root, layout.RecoveryFile)
 	text, err := vfs.ReadFile(r.s.deps.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -43,5 +43,5 @@ func (r *recovery) finishConverted() error {
 	if err := r.s.flushAll(); err != nil {
 		return err
 	}
-	return r.s.disk.Remove(path.Join(r.s.root, handover.RecoveryFile))
+	return r.s.disk.Remove(path.Join(r.s.root, layout.RecoveryFile))
 }

@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // checkDataLoss compares the end found by the scan with the offsets known to have been written. If a crash cannot

@@ -9,7 +9,7 @@ import (
 	"path"
 	"slices"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // shutdownKind is how the last process that used the directory ended.

@@ -7,9 +7,9 @@ package store
 import (
 	"errors"
 
-	"rocketd/internal/storage/handover"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/layout"
 )
 
 // errGap means that a consume queue is missing entries from before the scan's start offset.
@@ -234,7 +234,7 @@ func (ahead readAhead) at(q *queue, n int64) cqEntry {
 const (
 	maxQueueOffset = 1 << 56
 	// maxGapEntries is the maximum number of records that may be missing between two records of a queue.
-	maxGapEntries = handover.MaxGapEntries
+	maxGapEntries = layout.MaxGapEntries
 )
 
 // bridge extends a queue to offset n when the records before n are missing from the commit log. It fills the gap with

@@ -15,10 +15,10 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/dirlock"
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/dirlock"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/layout"
 )
 
 // RepairDir describes the data directory to the additional repairs of other packages that keep files in it.
@@ -119,7 +119,7 @@ func (r *repair) prepare(cut bool, more []func(RepairDir) error) error {
 			return err
 		}
 	}
-	if err := vfs.RemoveAll(r.fs, path.Join(r.root, handover.RecoveryFile)); err != nil { // it limits the rebuild
+	if err := vfs.RemoveAll(r.fs, path.Join(r.root, layout.RecoveryFile)); err != nil { // it limits the rebuild
 		return err
 	}
 	// An abort file, a zeroed checkpoint and no recovery marker or queue list force a full scan.

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 const (

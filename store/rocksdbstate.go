@@ -18,9 +18,9 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/internal/storage/rocksdb/pending"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb/pending"
 )
 
 const (

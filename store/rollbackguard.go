@@ -11,11 +11,11 @@ import (
 	"io/fs"
 	"path"
 
-	"rocketd/internal/storage/handover"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/layout"
 )
 
-const rollbackGuardDir, rollbackGuardText = handover.GuardDir, handover.GuardText
+const rollbackGuardDir, rollbackGuardText = layout.GuardDir, layout.GuardText
 
 func rollbackGuardPath(root string) string { return path.Join(root, rollbackGuardDir, "CURRENT") }
 
@@ -27,7 +27,7 @@ func hasRollbackGuard(fsys vfs.FS, root string) bool {
 // holdsGuard reports whether a directory has a guard in place of a database, including one that a conversion has left.
 func holdsGuard(fsys vfs.FS, dir string) bool {
 	text, err := vfs.ReadFile(fsys, path.Join(dir, "CURRENT"))
-	return err == nil && handover.IsGuard(text)
+	return err == nil && layout.IsGuard(text)
 }
 
 // unguardedRocksDBExists is rocksDBExists for a directory that may hold a guard instead.

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 
 	"rocketd/internal/base/invariant"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 type segment struct {

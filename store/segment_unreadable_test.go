@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/faultydisk"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // largeMessage spans more than two pages, so that one page can belong to a single record.

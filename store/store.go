@@ -27,8 +27,8 @@ import (
 
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
-	"rocketd/internal/storage/archive"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/archive"
 )
 
 // Host describes the machine and the process that the store runs in.

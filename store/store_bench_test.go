@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/invariant"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func cpuTime() time.Duration {

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // javaDirectory unpacks a data directory written by Java 5.5.0 (conformance/interop), and returns the records that Java

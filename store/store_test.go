@@ -17,9 +17,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

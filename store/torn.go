@@ -10,8 +10,8 @@ import (
 	"maps"
 	"strings"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // sectorBytes is the smallest unit that a disk writes atomically.

@@ -17,10 +17,10 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/queuemap"
-	"rocketd/internal/storage/handover"
 	"rocketd/internal/storage/restoremark"
-	"rocketd/vfs"
+	"rocketd/store/layout"
 )
 
 // unsupportedData describes a kind of data that rocketd cannot read, and how to migrate away from it.
@@ -56,8 +56,8 @@ type unconvertedPath struct {
 
 // unconvertedFiles take the place of consume queue files and metadata files, which therefore cannot be checked.
 var unconvertedFiles = []unconvertedPath{
-	{handover.RetiringFile, vfs.Exists},
-	{handover.InstallingFile, vfs.Exists},
+	{layout.RetiringFile, vfs.Exists},
+	{layout.InstallingFile, vfs.Exists},
 	{"consumequeue", rocksDBExists},
 	{rollbackGuardDir, unguardedRocksDBExists},
 	{"config/topics", rocksDBExists},
@@ -69,10 +69,10 @@ var unconvertedFiles = []unconvertedPath{
 
 // unconvertedState leaves those files complete.
 var unconvertedState = []unconvertedPath{
-	{"config/users", handover.RocksDBHasData},
-	{"config/acls", handover.RocksDBHasData},
-	{"rocksdbstore", handover.RocksDBHasData},
-	{"kvStore", handover.RocksDBHasData},
+	{"config/users", layout.RocksDBHasData},
+	{"config/acls", layout.RocksDBHasData},
+	{"rocksdbstore", layout.RocksDBHasData},
+	{"kvStore", layout.RocksDBHasData},
 }
 
 // unsupportedPaths lists where unsupported data can be found.

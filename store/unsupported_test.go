@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // Without its databases the store's files are incomplete, so neither a Broker nor the offline tools may use them.

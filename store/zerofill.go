@@ -6,7 +6,7 @@
 
 package store
 
-import "rocketd/vfs"
+import "rocketd/internal/base/vfs"
 
 // zeroFillBytes is the most that is filled at a time. It is one request to a cloud volume, and takes 2 ms at 125 MB/s.
 const zeroFillBytes = 256 << 10

@@ -23,12 +23,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const (

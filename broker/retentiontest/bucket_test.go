@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol/message"
+	"rocketd/store/archive"
 )
 
 // The states of a bucket.

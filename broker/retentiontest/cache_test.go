@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func (c *client) setQueues(count int) {

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 func TestNothingIsArchivedByDefault(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // requireUnavailable checks that every read of a message fails, and that none moves a consumer past it.

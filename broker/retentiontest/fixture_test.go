@@ -21,15 +21,15 @@ import (
 
 	"rocketd/broker"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/internal/storage/archive"
-	_ "rocketd/internal/storage/archive/zstd"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	_ "rocketd/store/archive/zstd"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

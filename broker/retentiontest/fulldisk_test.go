@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 func keepUnconsumed(c *broker.Config) { c.ArchiveUnconsumedTime = 40 }

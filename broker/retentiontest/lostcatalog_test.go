@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 func TestAStoreWithoutCatalogDoesNotAcceptAWrongArchive(t *testing.T) {

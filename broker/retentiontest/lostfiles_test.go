@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 // savedArchive is the value of archiveUrl, with the files in that bucket.

@@ -16,13 +16,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/broker/meta"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
+	"rocketd/store/restore"
 )
 
 const (
@@ -47,7 +47,7 @@ func (n *node) repair(withDeleted bool) error {
 	location, place := n.cfg.ArchivePlace()
 	source := archive.Source{Location: location, Endpoint: place.Endpoint, Explicit: true, Open: func() (archive.Objects, error) { return n.bucket, nil }}
 	queues := restore.RepairQueues(n.t.Context(), source, withDeleted)
-	return store.Repair(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock}, false, func(store.Finding) {}, queues, meta.RepairTables)
+	return store.Repair(n.cfg.Config, store.Deps{FS: n.disk, Clock: n.clock}, false, func(store.Finding) {}, queues, metadata.RepairTables)
 }
 
 // runBriefly stops the Broker a minute after its start has begun.

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 const modelQueues = 3

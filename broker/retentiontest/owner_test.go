@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/broker/meta"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/table"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
 )
 
 const identityPath = "/store/archive.identity"
@@ -380,7 +380,7 @@ func TestDeletedTopicStaysDeletedWhenARollbackPrunesItsTombstone(t *testing.T) {
 		n.expireLog()
 		for _, lost := range []string{"/store/nothing", identityPath} {
 			n.stop()
-			topics := meta.NewTopics(&table.File{Path: "/store/config/topics.json", FS: n.disk, Clock: n.clock})
+			topics := metadata.NewTopics(&jsontable.File{Path: "/store/config/topics.json", FS: n.disk, Clock: n.clock})
 			require.NoError(t, topics.Load())
 			require.NoError(t, topics.FollowRemoved(nil))
 			require.NoError(t, vfs.RemoveAll(n.disk, lost))

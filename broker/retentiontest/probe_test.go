@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
+	"rocketd/store/archive"
 )
 
 // limitedBucket stands between a Broker and its bucket.

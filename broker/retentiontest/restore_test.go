@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/broker/meta"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
+	"rocketd/store/restore"
 )
 
 func noProgress(int, int) {}
@@ -72,7 +72,7 @@ func TestRestoreHasTopicsMessagesAndOffsets(t *testing.T) {
 				require.NoError(t, err)
 				topic := report.Topics[len(report.Topics)-1]
 				require.Equal(t, restore.Topic{Name: "T", Messages: 30, Unarchived: 1, LastMs: topic.LastMs}, topic)
-				damaged, err := store.Check(n.disk, n.cfg.Config, func(f store.Finding) { t.Log(f) }, meta.CheckTables)
+				damaged, err := store.Check(n.disk, n.cfg.Config, func(f store.Finding) { t.Log(f) }, metadata.CheckTables)
 				require.NoError(t, err)
 				require.Zero(t, damaged)
 				n.restart()

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 func (c *client) remarkOf(attributes string) string {

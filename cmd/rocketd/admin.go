@@ -13,8 +13,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"rocketd/admin"
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
+	"rocketd/tools/mqadmin"
 )
 
 func adminCommand() *cobra.Command {
@@ -31,9 +31,9 @@ func adminCommand() *cobra.Command {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1)
 			}
-			setup := admin.Usual(os.Stdout, os.Stderr, os.Getenv)
+			setup := mqadmin.Usual(os.Stdout, os.Stderr, os.Getenv)
 			setup.TLS = tlsConfig.TLSClient(zerolog.Nop())
-			os.Exit(admin.Run(context.Background(), setup, args))
+			os.Exit(mqadmin.Run(context.Background(), setup, args))
 		},
 	}
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/restore"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rocketd/internal/storage/archive"
 	"rocketd/internal/tools/jsonl"
+	"rocketd/store/archive"
 )
 
 func archiveExportCommand(file *string) *cobra.Command {

@@ -14,20 +14,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/broker"
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
 	"rocketd/conf/javakeys"
 	"rocketd/internal/base/run"
-	"rocketd/internal/storage/archive"
-	_ "rocketd/internal/storage/archive/zstd"
-	"rocketd/internal/storage/convert"
-	"rocketd/internal/tools/differences"
-	"rocketd/internal/tools/resources"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/monitoring/web"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/namesrv"
 	"rocketd/proxy"
 	"rocketd/store"
-	"rocketd/vfs"
-	"rocketd/web"
+	"rocketd/store/archive"
+	_ "rocketd/store/archive/zstd"
+	"rocketd/store/rocksdb/convert"
+	"rocketd/tools/migrate"
+	"rocketd/tools/resources"
 )
 
 func brokerCommand() *cobra.Command {
@@ -84,7 +84,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 	if err != nil {
 		return err
 	}
-	p.warnAll(differences.StartWarnings(o.describeBroker(cfg, vfs.OS)))
+	p.warnAll(migrate.StartWarnings(o.describeBroker(cfg, vfs.OS)))
 	return p.run(func(ctx context.Context) error {
 		if cfg.LightQueuesEnabled() && os.Getenv("GOGC") == "" {
 			run.Spawn("limit heap growth", func() { limitHeapGrowth(ctx) })

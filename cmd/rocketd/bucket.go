@@ -7,8 +7,8 @@ package main
 import (
 	"strings"
 
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/archive/s3"
+	"rocketd/store/archive"
+	"rocketd/store/archive/s3"
 )
 
 func openBucket(bucket archive.Bucket, dial s3.DialFunc) (archive.Objects, error) {

@@ -22,15 +22,15 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"rocketd/admin/say"
 	"rocketd/broker"
-	"rocketd/certs"
 	"rocketd/conf"
-	"rocketd/console"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/base/webhook"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/web"
+	"rocketd/internal/monitoring/web"
+	"rocketd/internal/monitoring/webhook"
+	"rocketd/tools/console"
+	"rocketd/tools/i18n"
 )
 
 // hasConsole reports whether the console is enabled. It shares the metrics port, so disabling that port disables it.
@@ -134,7 +134,7 @@ func sendTestAlert(ctx context.Context, file string) error {
 		Cluster: cfg.BrokerClusterName, Source: cfg.ToldAddr(), ConsoleURL: alertLink(&cfg),
 	}, clockwork.NewRealClock(), zerolog.Nop())
 	if err = sender.Test(ctx, "This is a test alert. No action is needed."); err != nil {
-		return errors.New(say.English.Text(err.Error())) // the receiver's text may contain terminal controls
+		return errors.New(i18n.English.Text(err.Error())) // the receiver's text may contain terminal controls
 	}
 	fmt.Printf("The webhook accepted a test alert in the format %s.\n", sender.Status().Format)
 	return nil

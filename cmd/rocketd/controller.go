@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/controller"
-	"rocketd/web"
+	"rocketd/internal/monitoring/web"
+	"rocketd/namesrv/controller"
 )
 
 func controllerCommand() *cobra.Command {

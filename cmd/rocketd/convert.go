@@ -21,9 +21,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/convert"
+	"rocketd/internal/base/vfs"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb/convert"
 )
 
 func convertOptions(cfg broker.Config, file string, log zerolog.Logger) convert.Options {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/rocksdb"
-	"rocketd/internal/storage/rocksdb/compression"
+	"rocketd/internal/base/vfs"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb"
+	"rocketd/store/rocksdb/compression"
 )
 
 // BenchmarkConversion measures a Broker's first start on consume queues in RocksDB, up to its boot line. 100,000 lite

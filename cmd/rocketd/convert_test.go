@@ -14,12 +14,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/rocksdb"
-	"rocketd/internal/storage/rocksdb/pending"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb"
+	"rocketd/store/rocksdb/pending"
 )
 
 // A member of a replica group converts its store without waiting for an election.

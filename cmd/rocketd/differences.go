@@ -7,19 +7,19 @@ package main
 import (
 	"rocketd/broker"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/tools/differences"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/tools/migrate"
 )
 
 // describeBroker returns the facts about the Broker whose configuration o has loaded.
-func (o *options) describeBroker(cfg broker.Config, fsys vfs.FS) *differences.Broker {
+func (o *options) describeBroker(cfg broker.Config, fsys vfs.FS) *migrate.Broker {
 	explicit := propertiesOf(o.file)
 	for key, source := range o.sources.of {
 		if source != memorySource {
 			explicit[key], _ = settings.Get(&cfg, key)
 		}
 	}
-	return &differences.Broker{Config: &cfg, Explicit: explicit, HasProxy: o.hasProxy(), Store: differences.ReadStore(fsys, cfg.StorePathRootDir)}
+	return &migrate.Broker{Config: &cfg, Explicit: explicit, HasProxy: o.hasProxy(), Store: migrate.ReadStore(fsys, cfg.StorePathRootDir)}
 }
 
 // collectFacts describes the Broker as the first dry run finds it after the conversion from RocksDB. Later runs bypass
@@ -29,7 +29,7 @@ func (c *migrationCheck) collectFacts(d *dryRun) {
 		return
 	}
 	c.facts = c.o.describeBroker(c.cfg, d.fs)
-	c.facts.TopicAttributes = differences.ReadTopicAttributes(d.fs, c.store)
+	c.facts.TopicAttributes = migrate.ReadTopicAttributes(d.fs, c.store)
 	c.facts.MemoryBytes, c.facts.Networks = vfs.PhysicalMemory(), len(hostNetworks())
 	for _, dir := range append(c.logPaths(), splitPaths(c.cfg.ReadOnlyCommitLogStorePaths)...) {
 		segments, _ := d.fs.List(dir) // the dry run reports an unreadable directory
@@ -42,8 +42,8 @@ func (c *migrationCheck) collectFacts(d *dryRun) {
 }
 
 func (c *migrationCheck) reportDifferences() {
-	c.differences, c.undetectable = differences.Detected(c.facts), differences.Undetectable()
-	if differences.LosesSyncReplication(c.facts) {
+	c.differences, c.undetectable = migrate.Detected(c.facts), migrate.Undetectable()
+	if migrate.LosesSyncReplication(c.facts) {
 		c.problems = append(c.problems, "this SYNC_MASTER of Apache RocketMQ 4.x would start without synchronous replication: "+
 			"set inSyncReplicas=2 to keep it, or inSyncReplicas=1 to give it up")
 	}

@@ -22,11 +22,11 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs/overlay"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/storage/overlay"
+	"rocketd/internal/monitoring/web"
 	"rocketd/store"
-	"rocketd/web"
 )
 
 // maxDryRunBytes limits the memory in which a dry run buffers the file writes of recovery. Only rebuilding the consume

@@ -18,10 +18,10 @@ import (
 	"rocketd/conf/javakeys"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/base/textfile"
-	"rocketd/internal/cluster/controller"
 	"rocketd/namesrv"
+	"rocketd/namesrv/controller"
 	"rocketd/proxy"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 const (
@@ -136,7 +136,7 @@ func checkEnvironment(warn func(string), targets ...any) error {
 	if len(variables) == 0 {
 		return nil
 	}
-	own, all := keysOf(targets...), keysOf(broker.Config{}, namesrv.Config{}, controller.Config{}, proxy.Config{}, route.Config{})
+	own, all := keysOf(targets...), keysOf(broker.Config{}, namesrv.Config{}, controller.Config{}, proxy.Config{}, replicator.Config{})
 	for _, v := range variables {
 		if key, _ := v.keyIn(own); key != "" || otherVariable.MatchString(v.name) {
 			continue

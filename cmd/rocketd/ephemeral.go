@@ -23,9 +23,9 @@ import (
 	"rocketd/broker"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/run"
-	"rocketd/internal/tools/resources"
+	"rocketd/internal/monitoring/web"
 	"rocketd/store"
-	"rocketd/web"
+	"rocketd/tools/resources"
 )
 
 const (

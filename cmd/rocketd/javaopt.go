@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"rocketd/broker"
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/settings"
 	"rocketd/remoting"
 )

@@ -14,10 +14,10 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/memlimit"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/proxy"
 	"rocketd/remoting"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"rocketd/broker"
 	"rocketd/compat"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/storage/overlay"
+	"rocketd/internal/base/vfs/overlay"
 )
 
 const migrateCheckHelp = `Checks whether rocketd can take over the configuration and the store of an Apache RocketMQ Broker.

@@ -21,11 +21,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/rocksdb"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb"
 )
 
 // TestMain lets the tests run this test binary as rocketd, so that they need not build it.

@@ -24,12 +24,12 @@ import (
 	"rocketd/broker"
 	"rocketd/conf"
 	"rocketd/internal/base/advice"
+	"rocketd/internal/base/dirlock"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/storage/convert"
-	"rocketd/internal/storage/dirlock"
-	"rocketd/internal/storage/overlay"
-	"rocketd/internal/tools/differences"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/base/vfs/overlay"
+	"rocketd/store/rocksdb/convert"
+	"rocketd/tools/migrate"
 )
 
 // maxAttempts limits the dry runs of one check.
@@ -41,7 +41,7 @@ type migrationCheck struct {
 	p             *process
 	o             *options
 	cfg           broker.Config
-	facts         *differences.Broker // set by the first dry run
+	facts         *migrate.Broker // set by the first dry run
 	storeLocked   bool
 	queuesOmitted bool // the last dry run had only a part of the converted consume queues
 

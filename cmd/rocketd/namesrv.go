@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/controller"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/monitoring/web"
 	"rocketd/namesrv"
-	"rocketd/vfs"
-	"rocketd/web"
+	"rocketd/namesrv/controller"
 )
 
 func namesrvCommand() *cobra.Command {

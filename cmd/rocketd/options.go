@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"rocketd/certs"
 	"rocketd/conf"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/settings"
 )
 

@@ -16,9 +16,9 @@ import (
 	"sync"
 
 	"rocketd/broker"
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
+	"rocketd/internal/monitoring/web"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // Descriptions of ports, as printed in the "Listening on … for …" lines at startup.

@@ -17,12 +17,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/console"
 	"rocketd/internal/base/advice"
 	"rocketd/internal/base/logs"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/version"
 	"rocketd/protocol"
+	"rocketd/tools/console"
 )
 
 // Shutdown stages, in the order in which they stop.

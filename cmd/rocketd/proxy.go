@@ -20,12 +20,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/run"
+	"rocketd/internal/monitoring/web"
 	"rocketd/internal/tools/toolkeys"
 	"rocketd/proxy"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // proxyFlagAliases maps the options of Apache RocketMQ's Proxy that pflag cannot parse, such as -pc, to rocketd's

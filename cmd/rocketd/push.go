@@ -10,8 +10,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/base/run"
-	"rocketd/otlp"
-	"rocketd/web"
+	"rocketd/internal/monitoring/otlp"
+	"rocketd/internal/monitoring/web"
 )
 
 // pushMetrics starts the exporter if one is configured. An invalid exporter configuration is only a warning.

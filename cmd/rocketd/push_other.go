@@ -9,7 +9,7 @@ package main
 
 import (
 	"rocketd/internal/base/run"
-	"rocketd/web"
+	"rocketd/internal/monitoring/web"
 )
 
 func (p *process) pushMetrics(_ *run.Group, cfg web.ExporterConfig, _ *web.Server) {

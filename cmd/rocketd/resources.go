@@ -14,14 +14,14 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
 	"rocketd/broker"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
 	"rocketd/internal/cluster/inneruser"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/tools/resources"
 	"rocketd/protocol"
 	"rocketd/store"
+	"rocketd/tools/resources"
 )
 
 const (
@@ -145,7 +145,7 @@ func (b *declaringBroker) apply(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		return rpc.Check(b.Handle(access.AsItself(ctx), peer, req))
+		return rpc.Check(b.Handle(auth.AsItself(ctx), peer, req))
 	}}
 	changes, err := own.Plan(b.file, resources.Options{})
 	if err != nil {

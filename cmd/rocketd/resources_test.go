@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/internal/testing/testkit"
+	"rocketd/tools/mqadmin"
 )
 
 const (
@@ -46,7 +46,7 @@ func (in *installation) mustStart(command string) (stop func()) {
 func asOps(names, line string) (out string, code int) {
 	var text strings.Builder
 	env := map[string]string{"NAMESRV_ADDR": names, "ROCKETMQ_ACCESS_KEY": "ops", "ROCKETMQ_SECRET_KEY": "of-ops"}
-	code = admin.Main(append(strings.Fields(line), "--strict"), &text, &text, func(name string) string { return env[name] })
+	code = mqadmin.Main(append(strings.Fields(line), "--strict"), &text, &text, func(name string) string { return env[name] })
 	return text.String(), code
 }
 

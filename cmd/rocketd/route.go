@@ -19,9 +19,9 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/run"
-	"rocketd/route"
-	"rocketd/vfs"
-	"rocketd/web"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/monitoring/web"
+	"rocketd/tools/replicator"
 )
 
 const (
@@ -43,13 +43,13 @@ func routeCommand() *cobra.Command {
 	return cmd
 }
 
-func loadRoute(file string) (route.Config, web.ExporterConfig, error) {
+func loadRoute(file string) (replicator.Config, web.ExporterConfig, error) {
 	exporter := web.DefaultExporterConfig()
 	exporter.MetricsPromExporterPort = routeMetricsPort
 	if file == "" {
-		return route.Config{}, exporter, errors.New("pass the route's configuration file, such as -c hz-to-sh.conf")
+		return replicator.Config{}, exporter, errors.New("pass the route's configuration file, such as -c hz-to-sh.conf")
 	}
-	cfg, err := route.Load(file, &exporter, func(cfg *route.Config) error {
+	cfg, err := replicator.Load(file, &exporter, func(cfg *replicator.Config) error {
 		warn := func(text string) { fmt.Fprintln(os.Stderr, "warning: "+text) }
 		_, err := loadEnvironment(warn, cfg, &exporter)
 		return errors.Join(err, checkEnvironment(warn, cfg, &exporter))
@@ -85,16 +85,16 @@ func serveRoute(file string) (err error) {
 
 // localRoute is a cross-cluster replication route that runs in this process.
 type localRoute struct {
-	*route.Route
+	*replicator.Route
 	release func() error // releases the lock on the file that holds the route's client ID
 }
 
-func (p *process) newRoute(cfg route.Config, labels prometheus.Labels, w *web.Server) (localRoute, error) {
+func (p *process) newRoute(cfg replicator.Config, labels prometheus.Labels, w *web.Server) (localRoute, error) {
 	id, release := "", func() error { return nil }
 	if p.dryRun == nil {
 		id, release = routeID(filepath.Join(p.home, "logs", "rocketmqlogs", "route_"+cfg.Name()))
 	}
-	r, err := route.New(cfg, route.Deps{Clock: clockwork.NewRealClock(), Log: p.log, ClientID: thisHost().IP + "@" + id})
+	r, err := replicator.New(cfg, replicator.Deps{Clock: clockwork.NewRealClock(), Log: p.log, ClientID: thisHost().IP + "@" + id})
 	if err != nil {
 		return localRoute{}, err
 	}
@@ -153,7 +153,7 @@ func (p *process) brokerRoutes(b *broker.Config, brokerFile string, w *web.Serve
 		}
 		for _, file := range found {
 			exporter := web.DefaultExporterConfig()
-			cfg, err := route.Load(file, &exporter) // the environment is the Broker's
+			cfg, err := replicator.Load(file, &exporter) // the environment is the Broker's
 			if err != nil {
 				return nil, err
 			}

@@ -19,12 +19,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/compat/fastjson"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 // routeTool adds the -o option and the run function to a `rocketd route` subcommand. The callback do writes a text
 // table and returns the same data for JSON output. A result is printed even if do also returns an error.
-func routeTool(cmd *cobra.Command, file *string, do func(ctx context.Context, r *route.Route, tables io.Writer) (any, error)) *cobra.Command {
+func routeTool(cmd *cobra.Command, file *string, do func(ctx context.Context, r *replicator.Route, tables io.Writer) (any, error)) *cobra.Command {
 	output := cmd.Flags().StringP("output", "o", "text", "text or json")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -38,7 +38,7 @@ func routeTool(cmd *cobra.Command, file *string, do func(ctx context.Context, r 
 		warnings := zerolog.New(io.Discard).Level(zerolog.WarnLevel).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, text string) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
 		}))
-		r, err := route.New(cfg, route.Deps{Clock: clockwork.NewRealClock(), Log: warnings})
+		r, err := replicator.New(cfg, replicator.Deps{Clock: clockwork.NewRealClock(), Log: warnings})
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func routeTool(cmd *cobra.Command, file *string, do func(ctx context.Context, r 
 
 func routeStatusCommand(file *string) *cobra.Command {
 	cmd := &cobra.Command{Use: "status -c FILE", Short: "Show the replication lag of each queue, consumer group offsets, and errors"}
-	return routeTool(cmd, file, func(ctx context.Context, r *route.Route, tables io.Writer) (any, error) {
+	return routeTool(cmd, file, func(ctx context.Context, r *replicator.Route, tables io.Writer) (any, error) {
 		s, err := r.Status(ctx)
 		if err != nil {
 			return nil, err
@@ -89,7 +89,7 @@ func routeSwitchCommand(file *string) *cobra.Command {
 	group := cmd.Flags().StringP("group", "g", "", "the consumer group")
 	timeout := cmd.Flags().Duration("timeout", time.Minute, "how long to wait for the group's consumers to stop and replication to catch up")
 	_ = cmd.MarkFlagRequired("group") // cannot fail: the flag is defined above
-	return routeTool(cmd, file, func(ctx context.Context, r *route.Route, tables io.Writer) (any, error) {
+	return routeTool(cmd, file, func(ctx context.Context, r *replicator.Route, tables io.Writer) (any, error) {
 		moved, err := r.Switch(ctx, *group, *timeout)
 		if err != nil {
 			return nil, err
@@ -106,7 +106,7 @@ func routeFollowCommand(file *string) *cobra.Command {
 	cmd := &cobra.Command{Use: "follow -c FILE -g GROUP", Short: "Resume replicating a consumer group's offsets after the group has left the target cluster"}
 	group := cmd.Flags().StringP("group", "g", "", "the consumer group")
 	_ = cmd.MarkFlagRequired("group") // cannot fail: the flag is defined above
-	return routeTool(cmd, file, func(ctx context.Context, r *route.Route, tables io.Writer) (any, error) {
+	return routeTool(cmd, file, func(ctx context.Context, r *replicator.Route, tables io.Writer) (any, error) {
 		topics, err := r.Follow(ctx, *group)
 		if err != nil {
 			return nil, err

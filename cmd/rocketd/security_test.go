@@ -16,9 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/testing/testkit"
+	"rocketd/tools/mqadmin"
 )
 
 func TestStandaloneNameServerAuthenticatesIfConfigured(t *testing.T) {
@@ -36,7 +36,7 @@ func TestStandaloneNameServerAuthenticatesIfConfigured(t *testing.T) {
 		require.Contains(t, out, "black list")
 
 		var unsigned strings.Builder
-		code := admin.Main([]string{"wipeWritePerm", "-b", "a", "-n", names, "--strict"}, &unsigned, &unsigned, func(string) string { return "" })
+		code := mqadmin.Main([]string{"wipeWritePerm", "-b", "a", "-n", names, "--strict"}, &unsigned, &unsigned, func(string) string { return "" })
 		require.Equal(t, rejects, code != 0, unsigned.String())
 		stop()
 	}

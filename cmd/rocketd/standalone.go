@@ -19,9 +19,9 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/run"
+	"rocketd/internal/monitoring/web"
 	"rocketd/namesrv"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // standaloneKeys are the NameServer keys that standalone reads in addition to the Broker's.

@@ -15,10 +15,10 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"rocketd/broker/meta"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
+	"rocketd/store/restore"
 )
 
 const storeDirArg = "the store directory of a stopped Broker (storePathRootDir, by default ~/store)"
@@ -89,7 +89,7 @@ func checkStore(cmd *cobra.Command, cfg store.Config, file, dir, damagedIs strin
 	if err != nil {
 		return err
 	}
-	damaged, err := store.Check(vfs.OS, cfg, printFinding, meta.CheckTables, func(d store.CheckDir) error {
+	damaged, err := store.Check(vfs.OS, cfg, printFinding, metadata.CheckTables, func(d store.CheckDir) error {
 		intact, err := archived.check(cmd.Context(), download, d.Say)
 		if intact > 0 {
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: archive objects verified: %d\n", archived.location, intact)
@@ -145,7 +145,7 @@ func storeRepairCommand(file *string) *cobra.Command {
 			}
 			repairQueues := restore.RepairQueues(c.Context(), archived.source(), deletedQueues)
 			deps := store.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Host: store.Host{PID: os.Getpid()}}
-			if err := store.Repair(cfg, deps, cut, printFinding, repairQueues, meta.RepairTables); err != nil {
+			if err := store.Repair(cfg, deps, cut, printFinding, repairQueues, metadata.RepairTables); err != nil {
 				return err
 			}
 			return checkStore(c, cfg, *file, args[0], "still damaged", false)

@@ -14,9 +14,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 func runStore(args ...string) error { return runStoreInto(io.Discard, args...) }

@@ -17,11 +17,11 @@ import (
 	"strings"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/archive/s3"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/archive/s3"
 )
 
 // storeArchive is the place of a store's archive objects.

@@ -19,9 +19,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/tools/adminclient"
 )
 
 const noDamage = ": commit log, queues, index, checkpoint and tables were checked, no damage found.\n"
@@ -161,7 +161,7 @@ func TestObjectStoreCredentialsAreNeverShown(t *testing.T) {
 	defer stop()
 	client := remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), nil)
 	defer client.Close()
-	resp, err := client.Call(t.Context(), fmt.Sprint("127.0.0.1:", in.port), ask.Request(protocol.GetBrokerConfig, protocol.Empty{}))
+	resp, err := client.Call(t.Context(), fmt.Sprint("127.0.0.1:", in.port), adminclient.Request(protocol.GetBrokerConfig, protocol.Empty{}))
 	require.NoError(t, err)
 	for _, config := range []string{string(resp.Body), in.succeeds("broker", "-p")} {
 		require.Contains(t, config, "bucket/mq\n")

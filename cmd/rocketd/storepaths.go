@@ -16,7 +16,7 @@ import (
 
 	"rocketd/broker"
 	"rocketd/conf"
-	"rocketd/internal/storage/overlay"
+	"rocketd/internal/base/vfs/overlay"
 	"rocketd/store"
 )
 

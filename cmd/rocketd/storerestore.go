@@ -18,12 +18,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rocketd/broker/meta"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/metadata"
+	"rocketd/store/restore"
 )
 
 // outdatedFiles would let a restored replica vote twice, or pass for in sync.
@@ -65,7 +65,7 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 			return cmp.Or(err, fmt.Errorf("nothing shows that %s belongs to %s: omit --take-over, and see rocketd archive takeover --help", backup, a.location))
 		}
 	}
-	if damaged, err := store.Check(vfs.OS, saved, printFinding, meta.CheckTables); err != nil || damaged > 0 {
+	if damaged, err := store.Check(vfs.OS, saved, printFinding, metadata.CheckTables); err != nil || damaged > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is damaged, so nothing was restored: run rocketd store repair on a copy of it", backup))
 	}
 	if err := restore.CheckEmpty(vfs.OS, cfg.Config); err != nil { // a Broker may have started during the check

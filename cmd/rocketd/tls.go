@@ -11,8 +11,8 @@ import (
 	"maps"
 	"slices"
 
-	"rocketd/certs"
 	"rocketd/conf"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/settings"
 )
 

@@ -14,16 +14,16 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rocketd/access"
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/innerlink"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/link"
+	"rocketd/internal/monitoring/web"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/namesrv"
 	"rocketd/remoting"
-	"rocketd/web"
 )
 
 // startVoters starts one Raft voter for each replica group in electionVoters. A voter that fails does not stop the
@@ -34,15 +34,15 @@ func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, w *web.Server, 
 		return nil
 	}
 	log := p.log.With().Str("part", "election").Logger()
-	credentials, err := access.InnerKeys(cfg.InnerClientCredentials)
+	credentials, err := auth.InnerKeys(cfg.InnerClientCredentials)
 	if err != nil {
 		return err
 	}
-	links, err := link.New(cfg.InnerConfig, cfg.TLSConfig, credentials, log)
+	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, credentials, log)
 	if err != nil {
 		return err
 	}
-	alternate, err := access.AlternateKeys(cfg.InnerAlternateCredentials)
+	alternate, err := auth.AlternateKeys(cfg.InnerAlternateCredentials)
 	if err != nil {
 		return err
 	}

@@ -16,13 +16,13 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/monitoring/web"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/internal/testing/testkit"
 	"rocketd/namesrv"
-	"rocketd/web"
 )
 
 // voterFixture holds the configuration and goroutines of a NameServer's voters.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
+	"rocketd/tools/mqadmin"
 )
 
 const classes = "org.apache.rocketmq.auth."
@@ -122,7 +122,7 @@ func copyAccounts(t *testing.T, from, to *target.Cluster, name string) {
 	keys := map[string]string{"ROCKETMQ_ACCESS_KEY": "root", "ROCKETMQ_SECRET_KEY": "root-pw"}
 	for _, command := range []string{"copyUser", "copyAcl"} {
 		var out, errs strings.Builder
-		admin.Main([]string{command, "-f", from.Broker.Addr, "-t", to.Broker.Addr}, &out, &errs, func(key string) string { return keys[key] })
+		mqadmin.Main([]string{command, "-f", from.Broker.Addr, "-t", to.Broker.Addr}, &out, &errs, func(key string) string { return keys[key] })
 		require.Empty(t, errs.String(), command)
 	}
 	compare(t, to, from, []step{

@@ -36,7 +36,7 @@ func TestClientsWithKeys(t *testing.T) {
 
 func TestClientsWithAccountsOf4x(t *testing.T) {
 	c := target.New(t, target.Binary, target.Options{PlainACL: plainACL})
-	mqadmin(t, c, "updateTopic -c DefaultCluster -t T -r 1 -w 1")
+	runAdmin(t, c, "updateTopic -c DefaultCluster -t T -r 1 -w 1")
 	sendAndConsume(t, c)
 }
 

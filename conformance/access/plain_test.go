@@ -13,11 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
+	"rocketd/tools/mqadmin"
 )
 
 const plainACL = `# as in the manual of 4.x
@@ -71,12 +71,12 @@ var plainSteps = []step{
 	{"the-admin", protocol.DeleteAclConfig, "accessKey=newcomer", "", ""},
 }
 
-// mqadmin runs rocketd admin with the admin's credentials.
-func mqadmin(t *testing.T, c *target.Cluster, line string) string {
+// runAdmin runs rocketd admin with the admin's credentials.
+func runAdmin(t *testing.T, c *target.Cluster, line string) string {
 	t.Helper()
 	require.NoError(t, os.WriteFile(filepath.Join(c.Home, "conf", "tools.yml"), []byte("accessKey: the-admin\nsecretKey: the-admin-pw\n"), 0o600))
 	var out, errs bytes.Buffer
-	admin.Main(append(strings.Fields(line), "-n", c.Names.Addr), &out, &errs, func(name string) string { return map[string]string{"ROCKETMQ_HOME": c.Home}[name] })
+	mqadmin.Main(append(strings.Fields(line), "-n", c.Names.Addr), &out, &errs, func(name string) string { return map[string]string{"ROCKETMQ_HOME": c.Home}[name] })
 	require.Empty(t, errs.String(), line)
 	return out.String()
 }
@@ -116,15 +116,15 @@ func TestPlainACLAsInJava(t *testing.T) {
 		{"clusterAclConfigVersion", "/conf/plain_acl.yml  7 "},
 	} {
 		line := c[0] + " -c DefaultCluster"
-		printed := mqadmin(t, rocketd, line)
+		printed := runAdmin(t, rocketd, line)
 		require.Contains(t, printed, c[1])
 		require.NotContains(t, printed, "-pw")
-		require.Equal(t, own.ReplaceAllString(mqadmin(t, java, line), ""), own.ReplaceAllString(printed, ""))
+		require.Equal(t, own.ReplaceAllString(runAdmin(t, java, line), ""), own.ReplaceAllString(printed, ""))
 	}
 
 	// Each server can read the plain_acl.yml that the other has written.
-	mqadmin(t, rocketd, "updateAclConfig -c DefaultCluster -a from-ours -s from-ours-pw -i PUB")
-	mqadmin(t, java, "updateAclConfig -c DefaultCluster -a from-java -s from-java-pw -i PUB")
+	runAdmin(t, rocketd, "updateAclConfig -c DefaultCluster -a from-ours -s from-ours-pw -i PUB")
+	runAdmin(t, java, "updateAclConfig -c DefaultCluster -a from-java -s from-java-pw -i PUB")
 	file := func(c *target.Cluster) string {
 		text, err := os.ReadFile(filepath.Join(c.Home, "conf", "plain_acl.yml"))
 		require.NoError(t, err)
@@ -135,7 +135,7 @@ func TestPlainACLAsInJava(t *testing.T) {
 	require.NoError(t, java.WritePlainACL(ourFile))
 	require.NoError(t, os.Remove(suspendReload))
 	eventually(t, "the other's account", func() bool { return maySend(t, rocketd, "from-java") && maySend(t, java, "from-ours") })
-	require.Contains(t, mqadmin(t, rocketd, "migrateAclConfig -c DefaultCluster -f "+java.Broker.Addr), "migrate account from-ours to")
+	require.Contains(t, runAdmin(t, rocketd, "migrateAclConfig -c DefaultCluster -f "+java.Broker.Addr), "migrate account from-ours to")
 }
 
 func TestAnInvalidPlainACLFileGrantsNoAccess(t *testing.T) {
@@ -176,7 +176,7 @@ func TestPlainACLInADryRun(t *testing.T) {
 	require.True(t, maySend(t, c, "the-till"))
 	eventually(t, "the missing permission in the audit log", hasLogged(c, "auth_audit.log", "needs Topic:T Pub"))
 	require.Contains(t, string(step{code: protocol.GetBrokerClusterAclConfig}.request(t, c).Body), `"secretKey":"******"`)
-	mqadmin(t, c, "updateAclConfig -c DefaultCluster -a newcomer -s newcomer-pw")
+	runAdmin(t, c, "updateAclConfig -c DefaultCluster -a newcomer -s newcomer-pw")
 	eventually(t, "the change", hasLogged(c, "auth_audit.log", "accessKey=newcomer"))
 	require.False(t, hasLogged(c, "auth_audit.log", "-pw")())
 }
@@ -193,7 +193,7 @@ func TestSlavesOfAMasterWithPlainACL(t *testing.T) {
 			t.Parallel()
 			c := target.New(t, target.Binary, o)
 			require.True(t, maySend(t, c, "the-shop"))
-			mqadmin(t, c, "updateSubGroup -c DefaultCluster -g G")
+			runAdmin(t, c, "updateSubGroup -c DefaultCluster -g G")
 			const queue = "consumerGroup=G topic=T queueId=0"
 			require.Equal(t, protocol.Success, step{"the-till", protocol.UpdateConsumerOffset, queue + " commitOffset=1", "", ""}.request(t, c).Code)
 			slave, err := c.AddSlave(target.Binary, map[string]string{"aclEnable": "true", "rocketmqHome": c.Home, innerKey: o.Broker[innerKey]})
@@ -213,12 +213,12 @@ func TestMigrateAclConfigConvertsAccountsToUsers(t *testing.T) {
 	t.Parallel()
 	c := target.New(t, target.Binary, target.Options{PlainACL: plainACL + "globalWhiteRemoteAddresses: [10.0.0.*]\n"})
 	// as if an earlier migration had been interrupted
-	mqadmin(t, c, "createUser -c DefaultCluster -u the-shop -p the-shop-pw")
-	mqadmin(t, c, "createUser -c DefaultCluster -u bound-admin -p another")
-	printed := mqadmin(t, c, "migrateAclConfig -c DefaultCluster")
+	runAdmin(t, c, "createUser -c DefaultCluster -u the-shop -p the-shop-pw")
+	runAdmin(t, c, "createUser -c DefaultCluster -u bound-admin -p another")
+	printed := runAdmin(t, c, "migrateAclConfig -c DefaultCluster")
 	require.Contains(t, printed, "user bound-admin exists")
 	require.Contains(t, printed, "their clients need credentials: 10.0.0.*")
-	require.NotContains(t, mqadmin(t, c, "migrateAclConfig -c DefaultCluster"), "success")
+	require.NotContains(t, runAdmin(t, c, "migrateAclConfig -c DefaultCluster"), "success")
 
 	require.NoError(t, c.Broker.Stop())
 	file := filepath.Join(c.Home, "broker.conf")

@@ -16,12 +16,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/admin"
-	"rocketd/certs"
 	"rocketd/compat/fastjson"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/tools/mqadmin"
 )
 
 const clusterName, brokerName = "DefaultCluster", "broker-a"
@@ -173,7 +173,7 @@ func (d *deployment) electMaster() error {
 	}
 	line := fmt.Sprintf("--strict electMaster -n %s -a %s -c %s -bn %s -b %d", d.names.addr(0), via.addr(0), clusterName, brokerName, successor.id)
 	var out strings.Builder
-	if admin.Main(strings.Fields(line), &out, &out, os.Getenv) != 0 || !poll(patience, func() bool { return d.master() == successor }) {
+	if mqadmin.Main(strings.Fields(line), &out, &out, os.Getenv) != 0 || !poll(patience, func() bool { return d.master() == successor }) {
 		return fmt.Errorf("electMaster did not move the master: %s", &out)
 	}
 	return nil

@@ -13,9 +13,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/admin/ask"
-	"rocketd/admin/doctor"
-	"rocketd/admin/say"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/doctor"
+	"rocketd/tools/i18n"
 )
 
 // settleTime lets the last offsets of a suite be committed, and its last joins and departures reach the Broker.
@@ -52,7 +52,7 @@ func (s *suiteRun) isTrue(f doctor.Finding, p position) bool {
 // recordFalseAlarms runs once, when all cells of the suite have ended and their clients are still connected. Earlier, its
 // queries could delay a client that another cell uses.
 func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*result) {
-	a := ask.Asker{
+	a := adminclient.Asker{
 		Ctx: s.run.t.Context(), Client: s.servers.admin, Names: []string{s.servers.names.addr(0)},
 		Clock: clockwork.NewRealClock(), Timeout: requestTimeout, Warn: func(error) {}, Fail: func(error) {},
 	}
@@ -74,7 +74,7 @@ func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*res
 			}
 			found, known := cluster.About(name)
 			if !known { // a diagnosis that lacks the cell proves nothing
-				results[p].falseAlarms = []doctor.Finding{{Kind: "unknown-name", Subject: name, What: say.T("no Broker knows this name")}}
+				results[p].falseAlarms = []doctor.Finding{{Kind: "unknown-name", Subject: name, What: i18n.T("no Broker knows this name")}}
 				return false
 			}
 			results[p].falseAlarms = slices.DeleteFunc(append(found, cluster.Review(a, name).Observed...), func(f doctor.Finding) bool {
@@ -87,7 +87,7 @@ func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*res
 	})
 	for _, p := range pending { // at once, because a run may be interrupted
 		for _, line := range doctor.Sentences(results[p].falseAlarms) {
-			s.run.t.Logf("%s: doctor: %s", p, say.English.Text(line))
+			s.run.t.Logf("%s: doctor: %s", p, i18n.English.Text(line))
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*res
 func (m *matrix) reportFalseAlarms(t *testing.T) {
 	for _, p := range m.cells(passed) {
 		for _, line := range doctor.Sentences(m.rocketd[p].falseAlarms) {
-			t.Errorf("%s passes, but doctor reports: %s", p, say.English.Text(line))
+			t.Errorf("%s passes, but doctor reports: %s", p, i18n.English.Text(line))
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/doctor"
+	"rocketd/tools/doctor"
 )
 
 type result struct {

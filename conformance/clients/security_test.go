@@ -14,9 +14,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"rocketd/certs"
 	"rocketd/conformance/drivers"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

@@ -13,12 +13,12 @@ import (
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
 	"rocketd/rmqtest/grpctest"
+	"rocketd/tools/adminclient"
 )
 
 func TestAPlanIsExecutedAsPreviewedOrNotAtAll(t *testing.T) {
@@ -65,7 +65,7 @@ func TestDeadLetters(t *testing.T) {
 	for _, id := range ids {
 		s.deadLetter("billing", id)
 	}
-	ask.Each(slices.Repeat(ids[5:], 999), func(_ int, id string) { s.deadLetter("billing", id) })
+	adminclient.Each(slices.Repeat(ids[5:], 999), func(_ int, id string) { s.deadLetter("billing", id) })
 	s.await("dead", "billing 1,005 1,005").follow("billing").follow("Continue").says(200, `State (\S+ \S+ \S+ \S+ broker-a orders 1 order-5 new ){100}Scanned 101`, "101 to 200 of 1,005")
 	require.Equal(t, 1006, strings.Count(s.get("dead.csv?group=billing").raw, "\n"))
 	s.post("plan", resend+"which=new").says(200, "Resend 1,000 dead letters", "Repeat the action")

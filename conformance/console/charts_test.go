@@ -12,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/internal/model/timeseries"
 	"rocketd/protocol"
+	"rocketd/tools/adminclient"
 )
 
 // sample advances the clocks, and waits until the Broker has recorded that time.
@@ -22,7 +22,7 @@ func (s *site) sample(d time.Duration) {
 	s.advance(d)
 	end := cmp.Or(s.stopped, time.Now()).Add(time.Duration(s.clock.ahead.Load()) - 10*time.Second).Unix()
 	s.until(func() string { return "the Broker's next sample" }, func() bool {
-		h, err := ask.Decode[timeseries.History](s.asker.CallBroker(s.broker, ask.Request(protocol.GetHistory, timeseries.Query{Seconds: 3600})))
+		h, err := adminclient.Decode[timeseries.History](s.asker.CallBroker(s.broker, adminclient.Request(protocol.GetHistory, timeseries.Query{Seconds: 3600})))
 		return err == nil && h.Start+h.Step*int64(len(h.Points[timeseries.In])) >= end
 	})
 }
@@ -58,7 +58,7 @@ func TestChartsShowTheValuesUnderThePointer(t *testing.T) {
 	s.topic("orders", 1, "billing")
 	for _, period := range []struct{ sent, committed int }{{240, 200}, {720, 250}, {120, 1073}} {
 		s.commit("billing", "orders", 0, int64(period.committed)) // first, so that the lag never exceeds its final value
-		ask.Each(make([]int, period.sent), func(n, _ int) { s.order("orders", 0, n) })
+		adminclient.Each(make([]int, period.sent), func(n, _ int) { s.order("orders", 0, n) })
 		s.sample(4 * time.Minute)
 	}
 	b := s.newTab()

@@ -17,35 +17,35 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
-	"rocketd/admin/ask"
-	"rocketd/admin/say"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/i18n"
+	"rocketd/tools/mqadmin"
 )
 
 // mqadmin runs a command line and returns its output and exit code. home is the directory with logs and credentials.
 func (s *site) mqadmin(home, line string) (string, int) {
 	var out strings.Builder
 	env := map[string]string{"NAMESRV_ADDR": s.names, "HOME": home, "ROCKETMQ_HOME": home}
-	code := admin.Main(append(strings.Fields(line), "--strict"), &out, io.Discard, func(key string) string { return env[key] })
+	code := mqadmin.Main(append(strings.Fields(line), "--strict"), &out, io.Discard, func(key string) string { return env[key] })
 	return out.String(), code
 }
 
 func (s *site) must(_ any, err error) { s.t.Helper(); require.NoError(s.t, err) }
 
-func (s *site) call(a ask.Asker, code int32, body any) {
+func (s *site) call(a adminclient.Asker, code int32, body any) {
 	s.t.Helper()
-	req := ask.Request(code, protocol.Empty{})
+	req := adminclient.Request(code, protocol.Empty{})
 	req.Body, _ = fastjson.Marshal(body)
 	s.must(a.CallBroker(s.broker, req))
 }
 
 // topic creates a topic, and consumer groups with offset 0 in each of its queues.
 func (s *site) topic(name string, queues int32, groups ...string) {
-	s.must(s.asker.CallBroker(s.broker, ask.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
+	s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
 		Topic: name, DefaultTopic: message.DefaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: protocol.SingleTag,
 	})))
 	for _, group := range groups {
@@ -95,13 +95,13 @@ func (s *site) order(topic string, queue int32, n int) string {
 // deadLetter moves a message to the group's dead-letter queue.
 func (s *site) deadLetter(group, id string) {
 	_, at, _ := message.ParseOffsetMsgID(id)
-	s.must(s.asker.CallBroker(s.broker, ask.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{PhyOffset: at, Group: group, OriginTopic: "orders", OriginMsgID: id, DelayLevel: -1, MaxReconsumeTimes: new(int32(16))})))
+	s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{PhyOffset: at, Group: group, OriginTopic: "orders", OriginMsgID: id, DelayLevel: -1, MaxReconsumeTimes: new(int32(16))})))
 	s.commit(group, message.RetryTopic(group), 0, 0)
 }
 
 // stored returns the messages of a topic's first queue.
-func (s *site) stored(topic string) (all []*ask.Message) {
-	require.NoError(s.t, s.asker.Read(s.broker, protocol.MessageQueue{Topic: topic}, 0, math.MaxInt32, func(m *ask.Message) bool { all = append(all, m); return true }))
+func (s *site) stored(topic string) (all []*adminclient.Message) {
+	require.NoError(s.t, s.asker.Read(s.broker, protocol.MessageQueue{Topic: topic}, 0, math.MaxInt32, func(m *adminclient.Message) bool { all = append(all, m); return true }))
 	return all
 }
 
@@ -112,7 +112,7 @@ func (s *site) join(group, id, topic, text string) (heartbeat func()) {
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 100, false)
 	for code, body := range map[int32]any{
 		protocol.GetConsumerRunningInfo: map[string]any{"subscriptionSet": subs, "jstack": text},
-		protocol.ConsumeMessageDirectly: ask.DirectResult{ConsumeResult: "CR_LATER", Remark: &text},
+		protocol.ConsumeMessageDirectly: adminclient.DirectResult{ConsumeResult: "CR_LATER", Remark: &text},
 	} {
 		remoting.Handle(mux, code, lane, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
 			return nil, c.SetJSONBody(body)
@@ -133,7 +133,7 @@ func (s *site) backlog(count int) (ids []string) {
 	for n := range count {
 		ids = append(ids, s.order("orders", 0, n))
 	}
-	s.await("groups", "billing orders "+say.English.Text(count))
+	s.await("groups", "billing orders "+i18n.English.Text(count))
 	return ids
 }
 

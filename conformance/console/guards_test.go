@@ -20,9 +20,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
-	"rocketd/console"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/tools/console"
 )
 
 func (s *site) remote() *site { return s.newBrowser("X-Forwarded-For", "192.0.2.7") }

@@ -14,11 +14,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
+	"rocketd/tools/adminclient"
 )
 
 const applied = "The change was applied"
@@ -30,7 +30,7 @@ func (s *site) topicConfig(addr, name string) *protocol.TopicConfig {
 }
 
 func (s *site) groupConfig(addr, name string) *protocol.GroupConfig {
-	table, err := ask.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, ask.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+	table, err := adminclient.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 	require.NoError(s.t, err)
 	return table.SubscriptionGroupTable[name]
 }
@@ -69,7 +69,7 @@ func TestKeepChangesOnlyTheGivenOptions(t *testing.T) {
 		topic := protocol.NewTopicConfig("orders", 3, 2, 4)
 		topic.TopicSysFlag, topic.Attributes["message.type"] = protocol.TopicFlagUnit, "FIFO"
 		require.Equal(t, topic, topics.TopicConfigTable["orders"])
-		groups, err := ask.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, ask.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+		groups, err := adminclient.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 		require.NoError(t, err)
 		g := groups.SubscriptionGroupTable["billing"]
 		require.Equal(t, []any{true, int32(3), int32(2), "7"}, []any{g.ConsumeMessageOrderly, g.RetryMaxTimes, g.RetryQueueNums, g.Attributes["priority.factor"]})
@@ -111,7 +111,7 @@ func TestManagementOnEveryKindOfBroker(t *testing.T) {
 			s.await("topic-settings?name=orders", "Delete").press("Delete").says(200, "cannot be undone", "no delayed, scheduled or half").confirm().says(200, applied, "NameServer")
 			require.Nil(t, s.topicConfig(s.broker, "orders"))
 			_, err := s.asker.Route("orders")
-			require.Equal(t, protocol.TopicNotExist, ask.CodeOf(err))
+			require.Equal(t, protocol.TopicNotExist, adminclient.CodeOf(err))
 		})
 	}
 }

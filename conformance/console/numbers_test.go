@@ -16,12 +16,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/conformance/target"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
+	"rocketd/tools/adminclient"
 )
 
 // The pages show the same numbers as mqadmin, and changes work, with rocketd and with Java Brokers.
@@ -111,7 +111,7 @@ func TestSearchContinuesWhereItStopped(t *testing.T) {
 	s.order("orders", 0, 1000)
 	s.advance(time.Hour)
 	from := s.clock.Now().Add(-time.Minute).Format("2006-01-02T15:04")
-	ask.Each(make([]int, 250), func(n, _ int) {
+	adminclient.Each(make([]int, 250), func(n, _ int) {
 		s.order("orders", int32(n%3), n)
 		s.send("orders", int32(n%3), "other", "KEYS", "order-2000")
 	})

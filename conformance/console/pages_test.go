@@ -21,11 +21,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
+	"rocketd/tools/adminclient"
 )
 
 // checkLayout checks the page in light and dark mode, at phone and desktop widths.
@@ -74,7 +74,7 @@ func shop(t *testing.T) (s *site, id string) {
 	s.topic("orders", 2, "billing", "stock", "mailer")
 	s.topic("clicks", 1, "reports")
 	for round := range int64(10) {
-		ask.Each(make([]int, 40), func(n, _ int) { s.order("orders", int32(n%2), 1000+int(round)*40+n) })
+		adminclient.Each(make([]int, 40), func(n, _ int) { s.order("orders", int32(n%2), 1000+int(round)*40+n) })
 		for queue := range int32(2) {
 			end := 20 * (round + 1)
 			s.commit("billing", "orders", queue, min(end, 61+1000*int64(queue)))
@@ -210,7 +210,7 @@ func TestHostileTextStaysText(t *testing.T) {
 	}
 	producerHeartbeat()
 	heartbeats := []func(){producerHeartbeat, s.join(name, sent, name, sent), s.join(name, long[:255], name, long[:10_000])}
-	user := ask.Request(protocol.AuthCreateUser, protocol.UserHeader{Username: sent})
+	user := adminclient.Request(protocol.AuthCreateUser, protocol.UserHeader{Username: sent})
 	user.Body = []byte(`{"password":"password-1"}`)
 	s.must(s.asker.CallBroker(s.broker, user))
 	s.post("plan", "change=acl&action=Pub&decision=Allow&name="+url.QueryEscape(sent)+"&resources="+url.QueryEscape("Cluster:"+sent)).confirm().says(200, applied)

@@ -10,9 +10,9 @@ import (
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/rmqtest"
 	"rocketd/rmqtest/grpctest"
+	"rocketd/tools/adminclient"
 )
 
 // In one minute, producers send 120 messages. A simple consumer receives them all, and acknowledges 90.
@@ -28,7 +28,7 @@ func TestRatesMatchAKnownLoad(t *testing.T) {
 	require.NoError(t, consumer.Start())
 	t.Cleanup(func() { consumer.GracefulStop() })
 	s.sample(time.Minute)
-	ask.Each(make([]int, 120), func(n, _ int) { s.order("orders", 0, n) })
+	adminclient.Each(make([]int, 120), func(n, _ int) { s.order("orders", 0, n) })
 	for received := 0; received < 120; {
 		messages, err := consumer.Receive(t.Context(), 30, 90*time.Second)
 		require.NoError(t, err)

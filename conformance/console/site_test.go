@@ -30,16 +30,16 @@ import (
 	"github.com/stretchr/testify/require"
 	dom "golang.org/x/net/html"
 
-	"rocketd/access"
-	"rocketd/admin/ask"
 	"rocketd/broker"
 	"rocketd/conformance/target"
-	"rocketd/console"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/settings"
+	"rocketd/internal/monitoring/web"
 	"rocketd/internal/testing/testkit"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/web"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/console"
 )
 
 func TestMain(m *testing.M) {
@@ -77,7 +77,7 @@ type noLocalBroker struct {
 
 func (o noLocalBroker) NameServers() []string { return []string{o.names} }
 func (noLocalBroker) ToldAddr() string        { return "" }
-func (noLocalBroker) Guard() *access.Guard    { return nil }
+func (noLocalBroker) Guard() *auth.Guard      { return nil }
 
 // site is a cluster with a console, and an HTTP client and admin client for it.
 type site struct {
@@ -85,7 +85,7 @@ type site struct {
 	names, broker, url string
 	header             http.Header // sent with every request
 	browser            *http.Client
-	asker              ask.Asker
+	asker              adminclient.Asker
 
 	// Set only if the console runs in the test process.
 	clock   *fastClock
@@ -112,12 +112,12 @@ func (s *site) newBrowser(header ...string) *site {
 	return &other
 }
 
-func (s *site) connect(mux *remoting.Mux, keys remoting.Signer) ask.Asker {
+func (s *site) connect(mux *remoting.Mux, keys remoting.Signer) adminclient.Asker {
 	cfg := remoting.DefaultClientConfig()
 	cfg.Signer = keys
 	client := remoting.NewClient(cfg, mux, zerolog.Nop(), nil)
 	s.t.Cleanup(func() { client.Close() })
-	return ask.Asker{Ctx: context.Background(), Client: client, Names: []string{s.names}, Clock: s.clock, Timeout: time.Minute}
+	return adminclient.Asker{Ctx: context.Background(), Client: client, Names: []string{s.names}, Clock: s.clock, Timeout: time.Minute}
 }
 
 // serve starts a console in the test process, under a path prefix as if behind a reverse proxy.

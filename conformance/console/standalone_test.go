@@ -15,8 +15,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/say"
 	"rocketd/conformance/target"
+	"rocketd/tools/i18n"
 )
 
 // standalone starts bin/standalone with an empty home directory. Only its ports differ from the defaults.
@@ -56,13 +56,13 @@ func (b *tab) fill(label, text string) {
 
 func TestFirstStepsOnStandalone(t *testing.T) {
 	t.Parallel()
-	for _, language := range []say.Language{say.English, say.Chinese} {
+	for _, language := range []i18n.Language{i18n.English, i18n.Chinese} {
 		t.Run(string(language), func(t *testing.T) {
 			t.Parallel()
 			s := standalone(t)
 			b := s.newTab()
 			b.call("Network.setExtraHTTPHeaders", object{"headers": object{"Accept-Language": language}}, nil)
-			tr := func(form string, values ...any) string { return language.Text(say.T(form, values...)) }
+			tr := func(form string, values ...any) string { return language.Text(i18n.T(form, values...)) }
 			shoot := func(name string) { b.screenshot("first-" + name + "-" + string(language)) }
 
 			b.open("topics")

@@ -15,17 +15,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
+	"rocketd/tools/adminclient"
 )
 
 // drain pulls a queue's messages from the group's offset up to end, and commits. It returns the first one.
 func (s *site) drain(group, topic string, queue int32, end int64) (first message.Message) {
 	offset := s.offset(group, topic, queue)
 	for offset < end {
-		resp, err := s.asker.Send(s.broker, ask.Request(protocol.PullMessage, protocol.PullHeader{
+		resp, err := s.asker.Send(s.broker, adminclient.Request(protocol.PullMessage, protocol.PullHeader{
 			ConsumerGroup: group, Topic: topic, QueueID: queue, QueueOffset: offset, MaxMsgNums: int32(min(end-offset, 800)),
 			SysFlag: protocol.PullFlagSubscription, Subscription: protocol.SubscribeAll, ExpressionType: protocol.ExpressionTag,
 		}))
@@ -80,7 +80,7 @@ func TestTrafficPicture(t *testing.T) {
 					lag := int64(topic.rate * (0.05 + 0.1*random.Float64() + burst))
 					m := s.drain(group, topic.name, queue, topic.end-lag)
 					for range int(random.Float64() * (1.3 + 8*burst)) {
-						s.must(s.asker.CallBroker(s.broker, ask.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{
+						s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{
 							PhyOffset: m.PhyOffset, Group: group, DelayLevel: 1, MaxReconsumeTimes: new(int32(16)),
 						})))
 					}

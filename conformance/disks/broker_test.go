@@ -25,10 +25,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // These environment variables make the test binary run as a broker process: they hold its store directory and

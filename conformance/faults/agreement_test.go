@@ -21,20 +21,20 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
-	"rocketd/console"
-	"rocketd/web"
+	"rocketd/internal/auth"
+	"rocketd/internal/monitoring/web"
+	"rocketd/tools/console"
 )
 
 // remoteBroker makes a console reach all Brokers over the network, so that it outlives them.
 type remoteBroker struct {
 	console.Broker
 	names []string
-	guard *access.Guard
+	guard *auth.Guard
 }
 
 func (b remoteBroker) NameServers() []string { return b.names }
-func (b remoteBroker) Guard() *access.Guard  { return b.guard }
+func (b remoteBroker) Guard() *auth.Guard    { return b.guard }
 func (remoteBroker) ToldAddr() string        { return "" }
 
 // site is a console, and the receiver of its alerts.

@@ -23,16 +23,16 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
-	"rocketd/admin"
-	"rocketd/admin/ask"
 	"rocketd/broker"
 	"rocketd/conf"
 	"rocketd/conformance/target"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
 	"rocketd/proxy"
 	"rocketd/remoting"
-	"rocketd/vfs"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/mqadmin"
 )
 
 const (
@@ -51,7 +51,7 @@ type cluster struct {
 	master     string // the address of the first Broker
 	grpc       string
 	keys       remoting.Credentials // of mqadmin
-	guard      *access.Guard        // of the first Broker, with access control
+	guard      *auth.Guard          // of the first Broker, with access control
 	site       site
 
 	mu      sync.Mutex // held while the doctor runs
@@ -189,14 +189,14 @@ func (c *cluster) addProxy(b *server) {
 }
 
 // asker returns an admin client with its own connections.
-func (c *cluster) asker(t *testing.T) *ask.Asker {
+func (c *cluster) asker(t *testing.T) *adminclient.Asker {
 	cfg := remoting.DefaultClientConfig()
 	if c.keys.AccessKey != "" {
 		cfg.Signer = c.keys
 	}
 	client := remoting.NewClient(cfg, nil, zerolog.Nop(), nil)
 	t.Cleanup(func() { _ = client.Close() })
-	return &ask.Asker{Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {}}
+	return &adminclient.Asker{Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {}}
 }
 
 func await(t *testing.T, what string, condition func() bool) {
@@ -218,7 +218,7 @@ func (c *cluster) mqadmin(args ...string) (stdout, stderr string, code int) {
 	env := map[string]string{
 		"NAMESRV_ADDR": strings.Join(c.names, ";"), "ROCKETMQ_ACCESS_KEY": c.keys.AccessKey, "ROCKETMQ_SECRET_KEY": c.keys.SecretKey, "USER": "operator",
 	}
-	code = admin.Main(append(args, "--strict"), &out, &errs, func(key string) string { return env[key] })
+	code = mqadmin.Main(append(args, "--strict"), &out, &errs, func(key string) string { return env[key] })
 	return out.String(), errs.String(), code
 }
 

@@ -13,9 +13,9 @@ import (
 	mq "github.com/apache/rocketmq-clients/golang/v5"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
+	"rocketd/tools/adminclient"
 )
 
 // consumeWithBacklog starts a consumer, and gives its group an offset and messages.
@@ -77,7 +77,7 @@ var consumerFaults = []fault{
 	}},
 	{name: "a group is forbidden to read its topic", want: blocked, level: critical, says: "forbiddenTable", serverSide: true, inject: func(s *scene) {
 		s.create("", "")
-		_, err := s.asker(s.t).CallBroker(s.master, ask.Request(protocol.UpdateAndGetGroupForbidden, protocol.GroupForbiddenHeader{Group: s.group, Topic: s.topic, Readable: new(false)}))
+		_, err := s.asker(s.t).CallBroker(s.master, adminclient.Request(protocol.UpdateAndGetGroupForbidden, protocol.GroupForbiddenHeader{Group: s.group, Topic: s.topic, Readable: new(false)}))
 		require.NoError(s.t, err)
 		s.consumeWithBacklog()
 	}},
@@ -182,7 +182,7 @@ var consumerFaults = []fault{
 	{name: "two containers have the same client ID", source: "apache/rocketmq#2760", want: "same-client-id/GROUP", level: critical, says: "172.17.0.1@1", inject: func(s *scene) {
 		s.create("", "")
 		for range 2 { // one process cannot have two Go clients with one ID, so send their heartbeats
-			req := ask.Request(protocol.HeartBeat, protocol.Empty{})
+			req := adminclient.Request(protocol.HeartBeat, protocol.Empty{})
 			req.Body, _ = fastjson.Marshal(protocol.Heartbeat{ClientID: "172.17.0.1@1", ConsumerDataSet: []protocol.ConsumerData{{
 				GroupName: s.group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromFirstOffset,
 				SubscriptionDataSet: []protocol.SubscriptionData{{Topic: s.topic, SubString: "*"}},

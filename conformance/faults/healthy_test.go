@@ -18,10 +18,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/doctor"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/proxy"
+	"rocketd/tools/doctor"
 )
 
 // observation is how long the doctor runs repeatedly beside each workload.

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // processes gives the scene a cluster of real processes, which can be killed, and the default thresholds.

@@ -14,21 +14,21 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
+	"rocketd/tools/adminclient"
 )
 
 // wireConsumer is a member of the scene's group that sends only the requests that a case tells it to.
 type wireConsumer struct {
 	s              *scene
-	a              *ask.Asker
+	a              *adminclient.Asker
 	id, expression string
 }
 
 func (s *scene) wireConsumer(id, consumeType, expression string) *wireConsumer {
 	c := &wireConsumer{s, s.asker(s.t), id, expression}
-	c.call(ask.Request(protocol.HeartBeat, protocol.Empty{}), protocol.Heartbeat{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
+	c.call(adminclient.Request(protocol.HeartBeat, protocol.Empty{}), protocol.Heartbeat{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: s.group, ConsumeType: consumeType, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromFirstOffset,
 		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: s.topic, SubString: expression}},
 	}}})
@@ -44,13 +44,13 @@ func (c *wireConsumer) call(req *protocol.Command, body any) {
 }
 
 func (c *wireConsumer) pull(offset int64) {
-	c.call(ask.Request(protocol.LitePullMessage, protocol.PullHeader{
+	c.call(adminclient.Request(protocol.LitePullMessage, protocol.PullHeader{
 		ConsumerGroup: c.s.group, Topic: c.s.topic, QueueOffset: offset, MaxMsgNums: 32, SysFlag: protocol.PullFlagSubscription, Subscription: c.expression,
 	}), nil)
 }
 
 func (c *wireConsumer) leave() {
-	c.call(ask.Request(protocol.UnregisterClient, protocol.UnregisterClientHeader{ClientID: c.id, ConsumerGroup: c.s.group}), nil)
+	c.call(adminclient.Request(protocol.UnregisterClient, protocol.UnregisterClientHeader{ClientID: c.id, ConsumerGroup: c.s.group}), nil)
 }
 
 // subscribesTo is a fault in which a consumer's tag expression matches none of the messages, whose tag is "paid".
@@ -114,7 +114,7 @@ var stallFaults = []fault{
 	{name: "a client that is gone holds a queue lock", want: stalled, level: warning, says: "The lock belongs to crashed", inject: func(s *scene) {
 		s.create("", "")
 		s.send(1)
-		s.wireConsumer("app", protocol.ConsumePassively, "*").call(ask.Request(protocol.LockBatchMQ, protocol.Empty{}), protocol.LockBatch{
+		s.wireConsumer("app", protocol.ConsumePassively, "*").call(adminclient.Request(protocol.LockBatchMQ, protocol.Empty{}), protocol.LockBatch{
 			ConsumerGroup: s.group, ClientID: "crashed", MQSet: []protocol.MessageQueue{{Topic: s.topic, BrokerName: "broker-a"}},
 		})
 	}},
@@ -136,7 +136,7 @@ var stallFaults = []fault{
 		c := s.wireConsumer("app", protocol.ConsumePop, "*")
 		s.repeat(time.Second, func(context.Context) {
 			receipt := protocol.PopReceipt{PopTimeMs: s.clock.Now().UnixMilli() - 45_000, InvisibleMs: 30_000, Retry: "0", BrokerName: "broker-a"}
-			_, _ = c.a.CallBroker(s.master, ask.Request(protocol.AckMessage, protocol.AckHeader{ConsumerGroup: s.group, Topic: s.topic, ExtraInfo: receipt.String()}))
+			_, _ = c.a.CallBroker(s.master, adminclient.Request(protocol.AckMessage, protocol.AckHeader{ConsumerGroup: s.group, Topic: s.topic, ExtraInfo: receipt.String()}))
 		})
 	}},
 	{name: "consumers mix clustering and broadcasting", want: "models-differ/GROUP", level: critical, says: "but app clustering", inject: func(s *scene) {

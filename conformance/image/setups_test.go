@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
+	"rocketd/tools/mqadmin"
 )
 
 // setUp is an existing way to deploy an Apache RocketMQ Broker. It must work with only the image replaced.
@@ -142,11 +142,11 @@ func (u setUp) try(s *site) {
 	report := func() string { return s.log(u.name) }
 	var out string
 	s.wait(func() (ok bool) {
-		out, ok = mqadmin("sendMessage", "-t", u.name, "-b", broker, "-i", "0", "-p", "for "+u.name)
+		out, ok = runAdmin("sendMessage", "-t", u.name, "-b", broker, "-i", "0", "-p", "for "+u.name)
 		return ok
 	}, func() string { return out + report() })
 	s.wait(func() (ok bool) {
-		out, ok = mqadmin("consumeMessage", "-t", u.name, "-b", broker, "-i", "0")
+		out, ok = runAdmin("consumeMessage", "-t", u.name, "-b", broker, "-i", "0")
 		return ok && strings.Contains(out, "for "+u.name)
 	}, func() string { return out + report() })
 	if u.volume != "" {
@@ -198,9 +198,9 @@ func headContains(path, text string) bool {
 	return bytes.Contains(start[:n], []byte(text))
 }
 
-// mqadmin runs a command on the host, and returns what it prints.
-func mqadmin(args ...string) (string, bool) {
+// runAdmin runs a command on the host, and returns what it prints.
+func runAdmin(args ...string) (string, bool) {
 	var out bytes.Buffer
-	status := admin.Main(slices.Concat(args, []string{"--strict", "-n", namesIP + ":9876"}), &out, &out, os.Getenv)
+	status := mqadmin.Main(slices.Concat(args, []string{"--strict", "-n", namesIP + ":9876"}), &out, &out, os.Getenv)
 	return out.String(), status == 0
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 // written lists the topics that only producers write to; the Broker adds nothing to them in the background.
@@ -271,7 +271,7 @@ func requireUndamaged(t *testing.T, dir string) {
 		if f.Damage {
 			t.Error(f)
 		}
-	}, meta.CheckTables)
+	}, metadata.CheckTables)
 	require.NoError(t, err)
 	require.Zero(t, damaged)
 }

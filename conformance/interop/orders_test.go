@@ -12,17 +12,17 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/table"
-	"rocketd/vfs"
 )
 
 // ordersIn loads consumerOrderInfo.json from a store directory that no server is using.
 func ordersIn(t *testing.T, home string) *pop.Orders {
 	t.Helper()
-	orders := pop.NewOrders(&table.File{
+	orders := pop.NewOrders(&jsontable.File{
 		Path: filepath.Join(home, "store", "config", "consumerOrderInfo.json"), FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(),
 	})
 	require.NoError(t, orders.Load())

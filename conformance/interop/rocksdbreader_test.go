@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
-	"rocketd/internal/storage/rocksdb"
-	"rocketd/internal/storage/rocksdb/compression"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/store/rocksdb"
+	"rocketd/store/rocksdb/compression"
 )
 
 var rocksDBSeed = flag.Int("rocksdb-seed", 1, "the seed of TestRocksDBReaderAgreesWithRocksDB")

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/conformance/target"
+	"rocketd/tools/mqadmin"
 )
 
 // withProxy runs test against dedicated clusters of the binary, which alone has a Proxy.
@@ -70,7 +70,7 @@ func useStaticTopic(t *testing.T, j *client) {
 	const count = 8
 	topic := j.unique("static")
 	var out strings.Builder
-	status := admin.Main([]string{"updateStaticTopic", "--strict", "-n", j.c.Names.Addr, "-c", "DefaultCluster", "-t", topic, "-qn", "4"}, &out, &out, os.Getenv)
+	status := mqadmin.Main([]string{"updateStaticTopic", "--strict", "-n", j.c.Names.Addr, "-c", "DefaultCluster", "-t", topic, "-qn", "4"}, &out, &out, os.Getenv)
 	require.Zero(t, status, out.String())
 	eventually(t, "both mappings in the route", func() bool {
 		route, err := j.c.Route(topic)

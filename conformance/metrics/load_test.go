@@ -15,9 +15,9 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/filter"
 	"rocketd/compat/fastjson"
 	"rocketd/conformance/target"
+	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

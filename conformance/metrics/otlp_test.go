@@ -24,8 +24,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"rocketd/conformance/target"
+	"rocketd/internal/monitoring/otlp/otlptest"
 	"rocketd/internal/testing/testkit"
-	"rocketd/otlp/otlptest"
 )
 
 // The test compares delta temporality, whose sums also verify the totals. OTLP_DELTA=false compares cumulative

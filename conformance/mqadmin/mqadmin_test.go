@@ -15,9 +15,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/conformance/report"
 	"rocketd/conformance/target"
+	"rocketd/tools/mqadmin"
 )
 
 var shared target.Pool
@@ -52,7 +52,7 @@ func TestSameAsJava(t *testing.T) {
 
 // compareHelp compares the help text of each command that rocketd admin supports.
 func compareHelp(t *testing.T, java *driver) {
-	for _, name := range admin.Names() {
+	for _, name := range mqadmin.Names() {
 		ours := runTool("help", name)
 		if strings.Contains(ours.err, "not served yet.") {
 			continue
@@ -73,7 +73,7 @@ func compareServers(t *testing.T, java, ours *run) {
 		}
 		rows.of(s).judge(t, s, s.lacking(), theirs, own)
 	}
-	for _, name := range admin.Names() {
+	for _, name := range mqadmin.Names() {
 		if why := notCompared[name]; why != "" {
 			report.Add(t, report.Entry{Table: report.Commands, Row: name, Column: string(ours.cluster.Kind), Verdict: report.NotCompared, Note: why})
 			continue
@@ -93,7 +93,7 @@ func compareTools(t *testing.T, runs []*run) {
 			}
 		}
 	}
-	for _, name := range admin.Names() {
+	for _, name := range mqadmin.Names() {
 		e := report.Entry{Table: report.Commands, Row: name, Column: "rocketd admin", Verdict: report.NotSupported, Ledger: toolLedger}
 		if _, served := rows[name]; served {
 			e = rows.entry(t, name, "rocketd admin")
@@ -112,7 +112,7 @@ func TestEveryCommand(t *testing.T) {
 	for _, s := range script {
 		compared[s.command()] = true
 	}
-	for _, name := range admin.Names() {
+	for _, name := range mqadmin.Names() {
 		if compared[name] == (notCompared[name] != "") {
 			t.Errorf("%s must be in the script or in notCompared, and not in both", name)
 		}

@@ -18,11 +18,11 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin"
 	"rocketd/compat/fastjson"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/tools/mqadmin"
 )
 
 // run is one execution of the script against one cluster.
@@ -118,7 +118,7 @@ var sending = map[string]bool{"sendMessage": true, "sendMsgStatus": true, "check
 // runTool runs rocketd admin in this process, with an empty environment.
 func runTool(words ...string) printed {
 	var out, err bytes.Buffer
-	admin.Main(words, &out, &err, func(string) string { return "" })
+	mqadmin.Main(words, &out, &err, func(string) string { return "" })
 	return printed{out.String(), err.String()}.maskRelease()
 }
 

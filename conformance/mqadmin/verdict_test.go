@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"rocketd/admin"
 	"rocketd/compat"
 	"rocketd/conformance/report"
+	"rocketd/tools/mqadmin"
 )
 
 // toolLedger is the ID of the ledger entry for the commands that rocketd admin does not support.
@@ -33,7 +33,7 @@ func (s step) command() string {
 	if words[0] == "help" {
 		return words[1]
 	}
-	for _, name := range admin.Names() {
+	for _, name := range mqadmin.Names() {
 		if strings.EqualFold(name, words[0]) {
 			return name
 		}

@@ -20,7 +20,7 @@ import (
 // command's functions write, without running the command.
 func jsonMembers(t *testing.T) (lines []string) {
 	const need = packages.NeedName | packages.NeedImports | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo
-	loaded, err := packages.Load(&packages.Config{Mode: need, Dir: moduleRoot(t)}, "rocketd/admin")
+	loaded, err := packages.Load(&packages.Config{Mode: need, Dir: moduleRoot(t)}, "rocketd/tools/mqadmin")
 	require.NoError(t, err)
 	require.Empty(t, loaded[0].Errors)
 	info, writers := loaded[0].TypesInfo, map[types.Object]*writer{}

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/proxy"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 // moduleRoot returns the directory of the product's module.
@@ -113,7 +113,7 @@ func offered(t *testing.T) []string {
 	for _, class := range className.FindAllString(classes, -1) {
 		lines = append(lines, "tools.sh "+strings.TrimRight(class, ",."))
 	}
-	return slices.Compact(slices.Concat(lines, configKeys[proxy.Config]("proxy"), configKeys[route.Config]("route"), jsonMembers(t), served(t), image(t)))
+	return slices.Compact(slices.Concat(lines, configKeys[proxy.Config]("proxy"), configKeys[replicator.Config]("route"), jsonMembers(t), served(t), image(t)))
 }
 
 // configKeys returns the configuration keys of a program that has no option to print them.

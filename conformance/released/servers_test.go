@@ -18,10 +18,10 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/monitoring/web"
 	"rocketd/namesrv"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
-	"rocketd/web"
 )
 
 // served runs both servers in memory and returns their metrics with labels, and their HTTP paths.

@@ -17,9 +17,9 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/admin"
 	"rocketd/compat"
 	"rocketd/protocol"
+	"rocketd/tools/mqadmin"
 )
 
 // Read returns the entries that all test processes wrote to a directory, and fails if there are none. If a test was
@@ -88,7 +88,7 @@ func Markdown(entries []Entry) string {
 	out.WriteString("\n## mqadmin commands\n\nColumn `rocketd`: the Java mqadmin runs against rocketd and against Apache RocketMQ, and the outputs are compared\n" +
 		"line by line. Column `rocketd admin`: the output of rocketd's own admin tool is compared with that of the Java mqadmin\nfor the same server.\n\n")
 	commands := tableOf(Commands, entries)
-	commands.write(&out, "command", admin.Names())
+	commands.write(&out, "command", mqadmin.Names())
 	return out.String()
 }
 

@@ -23,12 +23,12 @@ import (
 
 	"rocketd/broker"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // guard is an interceptor that, while closed, rejects every request with the required permissions as the remark.

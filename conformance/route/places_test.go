@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
+	"rocketd/internal/monitoring/web"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/web"
 )
 
 func get(t *testing.T, url string) string {

@@ -22,11 +22,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 const (

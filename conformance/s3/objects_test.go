@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/archive"
+	"rocketd/store/archive"
 )
 
 func TestObjects(t *testing.T) {

@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/archive"
 )
 
 // The procedures of docs/backup.md: a replica group loses all its disks and is restored from the bucket. Then a drill runs

@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/conformance/target"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/archive/s3"
+	"rocketd/store/archive"
+	"rocketd/store/archive/s3"
 )
 
 const (

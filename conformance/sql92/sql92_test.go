@@ -17,8 +17,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/filter"
 	"rocketd/conformance/target"
+	"rocketd/internal/filter"
 	"rocketd/protocol/message"
 )
 

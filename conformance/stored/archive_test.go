@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/model/diagnostics"
-	_ "rocketd/internal/storage/archive/zstd" // as in cmd/rocketd
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	_ "rocketd/store/archive/zstd" // as in cmd/rocketd
 )
 
 var archiving = alone(map[string]string{"archiveUnconsumedTime": "1000", "cleanResourceInterval": "200"})

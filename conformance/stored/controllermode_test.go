@@ -24,8 +24,8 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/conf"
 	"rocketd/conformance/target"
-	"rocketd/internal/cluster/controller"
 	"rocketd/internal/testing/testkit"
+	"rocketd/namesrv/controller"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

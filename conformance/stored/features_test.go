@@ -21,7 +21,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 // regions is the setup of the archives in features/. Broker 1 has POP state and users, and is the source of a route to Broker 2.
@@ -164,10 +164,10 @@ func (w *testbed) requirePops(written time.Time) {
 
 // requireRoute checks that the route resumes: with start=latest, a route without its progress would skip the backlog.
 func (w *testbed) requireRoute() {
-	cfg, err := route.Load(routeFile(w.t))
+	cfg, err := replicator.Load(routeFile(w.t))
 	require.NoError(w.t, err)
 	log := new(serverLog)
-	r, err := route.New(cfg, route.Deps{Clock: w.clock, Log: zerolog.New(log), Dial: w.network.Dial, ClientID: "upgraded"})
+	r, err := replicator.New(cfg, replicator.Deps{Clock: w.clock, Log: zerolog.New(log), Dial: w.network.Dial, ClientID: "upgraded"})
 	require.NoError(w.t, err)
 	w.at(1).sendAll("Mirrored", numbered(25, 30))
 	defer r.Close()

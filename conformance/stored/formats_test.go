@@ -16,13 +16,13 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/admin/ask"
-	"rocketd/admin/doctor"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/doctor"
 )
 
 // formats is keyed by the prefix of the archives' file names.
@@ -130,8 +130,8 @@ func (w *writer) writeTables(p peer) {
 	p.call(protocol.DeleteSubscriptionGroup, nil, "groupName", "Bulk0")
 }
 
-func (p peer) asker() *ask.Asker {
-	return &ask.Asker{Ctx: p.t.Context(), Client: p.client, Names: []string{serverAddr(0)}, Clock: clockwork.NewRealClock(), Timeout: time.Minute}
+func (p peer) asker() *adminclient.Asker {
+	return &adminclient.Asker{Ctx: p.t.Context(), Client: p.client, Names: []string{serverAddr(0)}, Clock: clockwork.NewRealClock(), Timeout: time.Minute}
 }
 
 func (w *testbed) requireTables() {

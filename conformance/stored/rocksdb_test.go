@@ -18,11 +18,11 @@ import (
 	"rocketd/broker"
 	"rocketd/conf"
 	"rocketd/conformance/target"
-	"rocketd/internal/storage/convert"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/rocksdb/convert"
 )
 
 var onRocksDB = alone(map[string]string{

@@ -21,16 +21,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker"
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
 	"rocketd/conf"
 	"rocketd/conformance/target"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/internal/testing/testkit"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
-	"rocketd/vfs"
 )
 
 // testbed runs the current build on the directories of an archive, with an in-memory network and a fake clock.

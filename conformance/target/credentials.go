@@ -8,7 +8,7 @@ import (
 	"maps"
 	"sync"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/remoting"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"rocketd/broker"
 	"rocketd/conf"
+	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
-	"rocketd/vfs"
 )
 
 // inproc is an in-process server, which is stopped by canceling its context.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/remoting"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"rocketd/certs"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

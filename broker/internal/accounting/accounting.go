@@ -17,13 +17,13 @@ import (
 	"rocketd/broker/internal/accounting/consumption"
 	"rocketd/broker/internal/accounting/diagnosis"
 	"rocketd/broker/internal/accounting/history"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
 	"rocketd/broker/session"
-	"rocketd/broker/stats"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // ConsoleGroup is the group whose offsets record which dead letters the console's users have seen.
@@ -33,9 +33,9 @@ const ConsoleGroup = "CONSOLE"
 type Sources struct {
 	BrokerName string
 	MaxQueues  int32 // of one topic
-	Topics     *meta.Topics
-	Groups     *meta.Groups
-	Offsets    *meta.Offsets
+	Topics     *metadata.Topics
+	Groups     *metadata.Groups
+	Offsets    *metadata.Offsets
 	Consumers  *session.Consumers
 	Locks      *session.QueueLock
 	Stats      *stats.Stats
@@ -62,7 +62,7 @@ type Role interface {
 	HasHadSlave() bool
 }
 
-// Positions knows the groups of a topic, and the offsets of broadcasting ones; see position.Tracker.
+// Positions knows the groups of a topic, and the offsets of broadcasting ones; see offsetreset.Tracker.
 type Positions interface {
 	Groups(topic string) []string
 	IsBroadcasting(group string) bool

@@ -8,15 +8,15 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/internal/accounting/balance"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/model/deletion"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/remoting"
-	"rocketd/table"
 )
 
 // KeepDiscards sets the file of the discards. Call it before Discard.
-func (s *Service) KeepDiscards(f *table.File, log zerolog.Logger) (load, save func() error) {
+func (s *Service) KeepDiscards(f *jsontable.File, log zerolog.Logger) (load, save func() error) {
 	return s.Diagnosis.KeepDiscards(f, log, s.onDiscard)
 }
 

@@ -5,12 +5,12 @@
 package accounting
 
 import (
-	"rocketd/broker/filter"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // Scanned is called after a read from from to next that has passed over messages; see balance.Tracker.Scanned.
@@ -20,7 +20,7 @@ func (s *Service) Scanned(q pop.Queue, from, next, passed, lost int64, hasFilter
 
 // Filter returns the filters of an SQL92 expression. The one for reads reports the messages on which the evaluation
 // fails. The one that wakes parked requests does not, because another member may get the message.
-func (s *Service) Filter(group, topic string, matcher meta.Matcher) (reads, wakes func(rec []byte) bool) {
+func (s *Service) Filter(group, topic string, matcher metadata.Matcher) (reads, wakes func(rec []byte) bool) {
 	expression := matcher.(*filter.Expression) // the Broker compiles no other kind
 	return func(rec []byte) bool {
 		matches, failed := expression.Evaluate(message.RecordProperties(rec))

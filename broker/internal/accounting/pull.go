@@ -5,7 +5,7 @@
 package accounting
 
 import (
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"

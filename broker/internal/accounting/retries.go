@@ -6,7 +6,7 @@ package accounting
 
 import (
 	"rocketd/broker/internal/accounting/balance"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

@@ -16,12 +16,12 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // Settings can change at run time. broker.AssignmentSettings documents them.
@@ -38,8 +38,8 @@ type Service struct {
 	BrokerName string
 	MaxQueues  int32 // limits a topic's queues on one Broker, which a route may set to anything
 
-	Topics    *meta.Topics
-	Modes     *meta.RequestModes
+	Topics    *metadata.Topics
+	Modes     *metadata.RequestModes
 	Consumers *session.Consumers
 
 	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group

@@ -16,9 +16,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
+	"rocketd/broker/internal/transaction"
 	"rocketd/broker/session"
-	"rocketd/broker/txn"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/ttlcache"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -46,8 +46,8 @@ type Recorder interface {
 type Deps struct {
 	BrokerName string
 	Producers  *session.Producers
-	Guard      func() *access.Guard // returns nil without access control
-	Limits     func() txn.Limits
+	Guard      func() *auth.Guard // returns nil without access control
+	Limits     func() transaction.Limits
 	Recorder   Recorder
 	Clock      clockwork.Clock
 	Log        zerolog.Logger
@@ -138,7 +138,7 @@ func distance(bornHost netip.AddrPort, peer remoting.Peer) int {
 }
 
 func checkRequest(half *message.Message, brokerName string) (*protocol.Command, error) {
-	shown, err := txn.Shown(half)
+	shown, err := transaction.Shown(half)
 	if err != nil {
 		return nil, err
 	}

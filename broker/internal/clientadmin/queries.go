@@ -15,11 +15,11 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // Service has no state of its own. All fields are required.
@@ -30,9 +30,9 @@ type Service struct {
 
 	Producers *session.Producers
 	Consumers *session.Consumers
-	Topics    *meta.Topics
-	Groups    *meta.Groups
-	Offsets   *meta.Offsets
+	Topics    *metadata.Topics
+	Groups    *metadata.Groups
+	Offsets   *metadata.Offsets
 	Clock     clockwork.Clock
 	Log       zerolog.Logger
 

@@ -18,13 +18,13 @@ import (
 	"rocketd/broker/session"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
-	"rocketd/internal/storage/archive"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store/archive"
 )
 
 const (

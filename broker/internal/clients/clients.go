@@ -16,7 +16,6 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
@@ -24,6 +23,7 @@ import (
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -47,9 +47,9 @@ type Deps struct {
 	Clock         clockwork.Clock
 	Log           zerolog.Logger
 	Settings      func() Settings
-	Topics        *meta.Topics
-	Groups        *meta.Groups
-	Filters       *meta.Filters
+	Topics        *metadata.Topics
+	Groups        *metadata.Groups
+	Filters       *metadata.Filters
 	ParseBody     func(c *remoting.Call, into any) error
 	Subscriptions Subscriptions
 	Recorder      *diagnostics.Recorder // may be nil

@@ -12,14 +12,14 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/meta"
 	"rocketd/broker/session"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/table"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -46,13 +46,15 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, clock: clockwork.NewFakeClock(), mux: remoting.NewMux(zerolog.Nop())}
 	disk := vfs.NewMem()
-	file := func(name string) *table.File { return &table.File{Path: "/config/" + name, FS: disk, Clock: f.clock} }
+	file := func(name string) *jsontable.File {
+		return &jsontable.File{Path: "/config/" + name, FS: disk, Clock: f.clock}
+	}
 	f.Manager = New(Deps{
 		Subscriptions:  noSubscriptions{},
 		OnConsumerLeft: func(string, session.Client, bool) {},
 
 		Clock: f.clock, Log: zerolog.New(&f.log),
-		Topics: meta.NewTopics(file("topics")), Groups: meta.NewGroups(file("groups")), Filters: meta.NewFilters(file("filters"), meta.FilterKit{}),
+		Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Filters: metadata.NewFilters(file("filters"), metadata.FilterKit{}),
 		Settings:    func() Settings { return Settings{HeartbeatTimeoutMs: 120_000, AutoCreateGroups: true} },
 		ParseBody:   func(c *remoting.Call, into any) error { return fastjson.Unmarshal(c.Request().Body, into) },
 		OnSubscribe: func(uint64, []protocol.ConsumerData) {}, OnTopicsChanged: func() {}, OnScan: func() {},

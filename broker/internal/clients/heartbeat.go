@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/filter"
 	"rocketd/broker/session"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

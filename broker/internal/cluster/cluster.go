@@ -19,7 +19,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"

@@ -17,7 +17,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/txn"
+	"rocketd/broker/internal/transaction"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -96,7 +96,7 @@ func unscheduled(m *message.Message, slotMs int64) (*message.Message, error) {
 func (c *Client) ForwardHalf(half *message.Message) error {
 	topic, _, err := half.RealTarget()
 	if err != nil {
-		return fmt.Errorf("%w: %w", txn.ErrNoTarget, err)
+		return fmt.Errorf("%w: %w", transaction.ErrNoTarget, err)
 	}
 	out := half.CopyTo(topic, 0)
 	for _, name := range schedulingProps {

@@ -23,11 +23,11 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/election"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/remoting"
-	"rocketd/vfs"
 )
 
 // Config is the static configuration.

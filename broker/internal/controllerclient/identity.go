@@ -15,9 +15,9 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // identity is the content of brokerIdentity, or with checkCode, of brokerIdentity-temp.

@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/broker/election"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

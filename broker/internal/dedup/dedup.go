@@ -15,8 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/durable"
-	"rocketd/broker/meta"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/repeat"
 	"rocketd/broker/session"
 	"rocketd/internal/base/metrics"
@@ -24,6 +23,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -44,7 +44,7 @@ type Config struct {
 type Deps struct {
 	Config     func() Config
 	BrokerName string
-	Topics     *meta.Topics
+	Topics     *metadata.Topics
 	Clock      clockwork.Clock
 	Log        zerolog.Logger
 	Random     func(n int32) int32
@@ -54,7 +54,7 @@ type Deps struct {
 
 	// These are needed for retries whose first attempt went to another Broker (remote.go).
 	// returns what sends wait for: the fsync, slaves, or both
-	Durability func() durable.For
+	Durability func() groupcommit.For
 	MasterOf   func(ctx context.Context, topic, brokerName string) string // returns the master's address, or "" if unknown
 	Call       func(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error)
 }

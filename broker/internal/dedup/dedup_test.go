@@ -10,7 +10,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/durable"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -46,9 +46,9 @@ func TestRecordsOfAnotherBrokerMustBeAsDurable(t *testing.T) {
 	original := &message.Message{Topic: "T", Body: []byte("m")}
 	record, err := message.AppendRecord(nil, original)
 	require.NoError(t, err)
-	for awaited, want := range map[durable.For]error{0: errLessDurable, durable.Slaves: errLessDurable, durable.Disk: nil} {
+	for awaited, want := range map[groupcommit.For]error{0: errLessDurable, groupcommit.Slaves: errLessDurable, groupcommit.Disk: nil} {
 		d := New(Deps{
-			Clock: clockwork.NewFakeClock(), Durability: func() durable.For { return durable.Disk },
+			Clock: clockwork.NewFakeClock(), Durability: func() groupcommit.For { return groupcommit.Disk },
 			Call: func(context.Context, string, *protocol.Command) (*protocol.Command, error) {
 				resp := &protocol.Command{Body: record}
 				resp.SetField(ExtDurable, strconv.Itoa(int(awaited)))

@@ -15,14 +15,14 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/durable"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/repeat"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
 
 // ExtDurable is a header field of QUERY_MESSAGE. In a request it makes the response wait for the fsync and replication,
-// as a send does. In the response it says which of them were awaited (durable.For). Java ignores it.
+// as a send does. In the response it says which of them were awaited (groupcommit.For). Java ignores it.
 const ExtDurable = "rocketdSafe"
 
 var errLessDurable = errors.New("its flush or replication settings are weaker than this Broker's")
@@ -78,7 +78,7 @@ func (d *Service) queryRecords(ctx context.Context, addr string, s *Send, i int)
 		return nil, fmt.Errorf("%s rejected QUERY_MESSAGE with code %d: %s", addr, resp.Code, resp.Remark)
 	}
 	text, _ := resp.Field(ExtDurable)
-	if safe, _ := strconv.Atoi(text); d.Durability()&^durable.For(safe) != 0 {
+	if safe, _ := strconv.Atoi(text); d.Durability()&^groupcommit.For(safe) != 0 {
 		return nil, errLessDurable
 	}
 	for body := resp.Body; len(body) > 0; {

@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 )
 
 // maxPeers limits the size of a group.

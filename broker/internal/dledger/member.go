@@ -21,8 +21,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth/innerlink"
 	"rocketd/internal/base/run"
-	"rocketd/link"
 	"rocketd/store"
 )
 
@@ -36,8 +36,8 @@ const (
 type Deps struct {
 	Clock clockwork.Clock
 	Log   zerolog.Logger
-	Links *link.Links
-	Dial  link.Dial
+	Links *innerlink.Links
+	Dial  innerlink.Dial
 }
 
 // Member is this Broker in its DLedger group. It lasts as long as the process, through all epochs.

@@ -14,15 +14,15 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
+	"rocketd/store/metadata"
 )
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	BrokerName, ReviveTopic string
-	Topics                  *meta.Topics
+	Topics                  *metadata.Topics
 	Clock                   clockwork.Clock
 }
 

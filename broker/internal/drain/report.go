@@ -13,14 +13,14 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -34,9 +34,9 @@ const (
 type Sources struct {
 	Store     *store.Store
 	Timer     *delay.Timer // nil if timerWheelEnable=false
-	Groups    *meta.Groups
-	Offsets   *meta.Offsets
-	Delays    *meta.Delays
+	Groups    *metadata.Groups
+	Offsets   *metadata.Offsets
+	Delays    *metadata.Delays
 	Consumers *session.Consumers
 	Lite      LiteTopics
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/longpoll"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/longpoll"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/remoting"
 )
 

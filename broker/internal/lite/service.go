@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package lite serves lite topics: subscriptions by client, ordered pops, and expiry. A lite topic is the light queue
-// %LMQ%$PARENT$NAME. Subscriptions are in memory only; offsets are in meta.Offsets.
+// %LMQ%$PARENT$NAME. Subscriptions are in memory only; offsets are in metadata.Offsets.
 //
 // The package keeps one invariant: a subscribed lite topic that has a backlog and is not blocked is in the ready list of
 // each subscriber. Every event that can affect this calls Service.refresh, so no wake-up can be lost.
@@ -22,9 +22,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/model/diagnostics"
@@ -32,6 +31,7 @@ import (
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // Config holds the settings that can change at run time. broker.LiteSettings documents them.
@@ -49,9 +49,9 @@ type Deps struct {
 	Config     func() Config
 	BrokerName string
 
-	Topics  *meta.Topics
-	Groups  *meta.Groups
-	Offsets *meta.Offsets
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
 	Parked  *longpoll.Table
 	Stats   *stats.Stats
 	Clock   clockwork.Clock

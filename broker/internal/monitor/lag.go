@@ -16,13 +16,13 @@ import (
 	"sync"
 	"time"
 
-	"rocketd/broker/filter"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/metrics"
+	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // storeTimeBudget is how long one scrape may spend reading store times. Prometheus's default scrape timeout is 10 s.
@@ -94,9 +94,9 @@ func (l *lagCollector) collect(s *metrics.Scrape) {
 
 // progress returns the consumer offsets of every group and topic, including subscriptions without offsets yet. It omits
 // topics that a group no longer subscribes to.
-func (m *Monitor) progress() []meta.Progress {
+func (m *Monitor) progress() []metadata.Progress {
 	known := map[topicGroup]bool{}
-	all := slices.DeleteFunc(m.Offsets.Progress(), func(p meta.Progress) bool { return m.Unsubscribed(p.Group, p.Topic) })
+	all := slices.DeleteFunc(m.Offsets.Progress(), func(p metadata.Progress) bool { return m.Unsubscribed(p.Group, p.Topic) })
 	for _, p := range all {
 		known[topicGroup{p.Topic, p.Group}] = true
 	}
@@ -104,7 +104,7 @@ func (m *Monitor) progress() []meta.Progress {
 		if group, ok := m.Consumers.Group(name); ok && !strings.HasPrefix(name, message.LMQPrefix) {
 			for topic := range group.Subscriptions() {
 				if !known[topicGroup{topic, name}] && !strings.HasPrefix(topic, message.LMQPrefix) {
-					all = append(all, meta.Progress{Topic: topic, Group: name})
+					all = append(all, metadata.Progress{Topic: topic, Group: name})
 				}
 			}
 		}
@@ -118,7 +118,7 @@ func (m *Monitor) progress() []meta.Progress {
 }
 
 // group emits the lag metrics of one group and topic, unless either has been deleted.
-func (r *lagScrape) group(s *metrics.Scrape, p *meta.Progress) {
+func (r *lagScrape) group(s *metrics.Scrape, p *metadata.Progress) {
 	topic, ok := r.Topics.Get(p.Topic)
 	_, exists := r.Groups.Get(p.Group)
 	if !ok || !exists || r.isLite(p.Group, p.Topic) || message.IsRetryTopic(p.Topic) || topic.Perm&r.Settings().Permission&(protocol.PermRead|protocol.PermWrite) == 0 {
@@ -131,7 +131,7 @@ func (r *lagScrape) group(s *metrics.Scrape, p *meta.Progress) {
 	for _, name := range []string{message.PopRetryTopic(p.Topic, p.Group), message.PopRetryTopicV2(p.Topic, p.Group)} {
 		if retry, ok := r.Topics.Get(name); ok {
 			pops = true
-			r.topic(&retrySum, retry, &meta.Progress{Topic: name, Group: p.Group, Committed: r.Offsets.QueryAll(p.Group, name)})
+			r.topic(&retrySum, retry, &metadata.Progress{Topic: name, Group: p.Group, Committed: r.Offsets.QueryAll(p.Group, name)})
 		}
 	}
 	if pops {
@@ -140,7 +140,7 @@ func (r *lagScrape) group(s *metrics.Scrape, p *meta.Progress) {
 }
 
 // topic adds the lag of all queues of a topic to sum.
-func (r *lagScrape) topic(sum *lagSum, topic *protocol.TopicConfig, p *meta.Progress) {
+func (r *lagScrape) topic(sum *lagSum, topic *protocol.TopicConfig, p *metadata.Progress) {
 	for id := range clampQueues(topic.WriteQueueNums) {
 		r.queue(sum, topic, p, id)
 	}
@@ -149,7 +149,7 @@ func (r *lagScrape) topic(sum *lagSum, topic *protocol.TopicConfig, p *meta.Prog
 	}
 }
 
-func (r *lagScrape) send(s *metrics.Scrape, sum *lagSum, p *meta.Progress, retry bool) {
+func (r *lagScrape) send(s *metrics.Scrape, sum *lagSum, p *metadata.Progress, retry bool) {
 	labels := []string{p.Topic, p.Group, strconv.FormatBool(retry), strconv.FormatBool(r.IsSystemTopic(p.Topic) || isSystemGroup(p.Group))}
 	s.Send(lagMessages, sum.lag, labels...)
 	s.Send(inflightMessages, sum.inflight, labels...)
@@ -177,7 +177,7 @@ func newLagSum(want entryFilter) lagSum {
 
 // queue adds the lag of one queue to sum. As in Java, a group without an offset has no lag, except in a write-only
 // queue.
-func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *meta.Progress, id int32) {
+func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *metadata.Progress, id int32) {
 	_, end, _ := r.store.QueueRange(p.Topic, id)
 	committed, ok := p.Committed[id]
 	if !ok && (!isWriteOnlyQueue(topic, id) || len(p.Committed) == 0) {
@@ -205,7 +205,7 @@ func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *meta.Prog
 
 // filter returns the part of a group's filter that can be evaluated on consume queue entries. Java:
 // calculateMessageCount.
-func (r *lagScrape) filter(p *meta.Progress) (want entryFilter) {
+func (r *lagScrape) filter(p *metadata.Progress) (want entryFilter) {
 	key := topicGroup{p.Topic, p.Group}
 	sub, ok := r.Consumers.Subscription(p.Group, p.Topic)
 	if !ok {

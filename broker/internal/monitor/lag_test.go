@@ -12,16 +12,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
 	"rocketd/broker/session"
-	"rocketd/broker/stats"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/table"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -43,10 +43,12 @@ func newMonitor(t *testing.T) (*Monitor, *prometheus.Registry) {
 		_, err := st.Put(&message.Message{Topic: "T", QueueID: i % 4, Body: []byte("x")})
 		require.NoError(t, err)
 	}
-	file := func(name string) *table.File { return &table.File{Path: "/config/" + name, FS: disk, Clock: clock} }
+	file := func(name string) *jsontable.File {
+		return &jsontable.File{Path: "/config/" + name, FS: disk, Clock: clock}
+	}
 	isSystem := func(string) bool { return false }
 	m := New(Deps{
-		Clock: clock, Topics: meta.NewTopics(file("topics")), Groups: meta.NewGroups(file("groups")), Offsets: meta.NewOffsets(file("offsets")),
+		Clock: clock, Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Offsets: metadata.NewOffsets(file("offsets")),
 		Consumers: session.NewConsumers(), Stats: stats.New(clock, isSystem), Broadcasts: noBroadcasts{}, IsSystemTopic: isSystem,
 		Settings: func() Settings { return Settings{Permission: 6} },
 		Popped:   func(pop.Queue) Popped { return Popped{Oldest: math.MaxInt64} },

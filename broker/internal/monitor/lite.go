@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/meta"
 	"rocketd/compat"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/timeseries"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/store/metadata"
 )
 
 // LiteGroups describes the lite consumer groups.
@@ -111,5 +111,5 @@ func (r *lagScrape) liteGroup(s *metrics.Scrape, group, parent string) {
 	r.send(s, &lagSum{
 		lag: lag.Messages, inflight: lag.Inflight, ready: lag.Messages - lag.Inflight,
 		oldest: cmp.Or(lag.OldestMs, math.MaxInt64), oldestReady: cmp.Or(lag.OldestReadyMs, math.MaxInt64),
-	}, &meta.Progress{Topic: parent, Group: group}, false)
+	}, &metadata.Progress{Topic: parent, Group: group}, false)
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/base/metrics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

@@ -16,15 +16,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
+	"rocketd/broker/internal/transaction"
 	"rocketd/broker/session"
-	"rocketd/broker/stats"
-	"rocketd/broker/txn"
 	"rocketd/internal/base/metrics"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // Settings is the configuration that may change at run time.
@@ -49,11 +49,11 @@ type Deps struct {
 	BrokerName, CommitLogDir, QueueDir string
 	Settings                           func() Settings
 
-	Topics     *meta.Topics
-	Groups     *meta.Groups
-	Offsets    *meta.Offsets
-	Delays     *meta.Delays
-	Filters    *meta.Filters
+	Topics     *metadata.Topics
+	Groups     *metadata.Groups
+	Offsets    *metadata.Offsets
+	Delays     *metadata.Delays
+	Filters    *metadata.Filters
 	Producers  *session.Producers
 	Consumers  *session.Consumers
 	Stats      *stats.Stats
@@ -68,7 +68,7 @@ type Deps struct {
 	OriginalTopic               func(topic, group string) string        // maps a POP retry topic to the original topic
 	LocalMinOffset              func(topic string, queueID int32) int64 // without the archive
 	IsSystemTopic               func(topic string) bool
-	ExtFilter                   func(*meta.Filter) func(*store.ExtUnit) bool
+	ExtFilter                   func(*metadata.Filter) func(*store.ExtUnit) bool
 	Latency                     func(match func(request, response int32) bool) remoting.Latency
 	PendingPuts, ParkedRequests func() int
 	CheckReady                  func() error
@@ -80,7 +80,7 @@ type Monitor struct {
 	Deps
 	store        *store.Store
 	timer        *delay.Timer // nil if the timer is disabled
-	transactions *txn.Service
+	transactions *transaction.Service
 
 	collectors             []prometheus.Collector
 	unlabelled             []prometheus.Collector // collectors that get the constant labels at registration
@@ -121,7 +121,7 @@ func New(deps Deps) *Monitor {
 }
 
 // Open sets the store, the timer and the transaction service, which exist only once the store is open.
-func (m *Monitor) Open(st *store.Store, timer *delay.Timer, transactions *txn.Service) {
+func (m *Monitor) Open(st *store.Store, timer *delay.Timer, transactions *transaction.Service) {
 	m.store, m.timer, m.transactions = st, timer, transactions
 }
 

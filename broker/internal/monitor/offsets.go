@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/compat"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"

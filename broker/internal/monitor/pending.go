@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/txn"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/transaction"
 	"rocketd/internal/base/metrics"
 	"rocketd/protocol/message"
 )
@@ -29,7 +29,7 @@ func (m *Monitor) collectTransactions(s *metrics.Scrape) {
 		s.Send(halfMessages, t.Waiting, t.Topic)
 		s.Send(commits, t.Committed, t.Topic)
 		s.Send(rollbacks, t.RolledBack, t.Topic)
-		s.SendHistogram(transactionAges, inSeconds(txn.AgeBounds[:]), t.Ages[:], t.AgeSum.Seconds(), t.Topic)
+		s.SendHistogram(transactionAges, inSeconds(transaction.AgeBounds[:]), t.Ages[:], t.AgeSum.Seconds(), t.Topic)
 	}
 	for _, topic := range m.writableTopics() {
 		s.SendZero(commits, topic.TopicName)

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/session"
 	"rocketd/internal/model/timeseries"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 // maxAgeReads limits the messages that DescribeConsumers reads from the commit log.
@@ -32,7 +32,7 @@ func (m *Monitor) EachPosition(fn func(timeseries.Position)) {
 
 // position sums a group's lag and in-flight messages over the queues of a topic. If behind is not nil, it is called
 // with the first unconsumed offset of each queue that has lag.
-func (m *Monitor) position(p *meta.Progress, behind func(queueID int32, offset int64)) (timeseries.Position, bool) {
+func (m *Monitor) position(p *metadata.Progress, behind func(queueID int32, offset int64)) (timeseries.Position, bool) {
 	sum := timeseries.Position{Topic: p.Topic, Group: p.Group}
 	topic, ok := m.Topics.Get(p.Topic)
 	if !ok || m.Broadcasts.IsBroadcasting(p.Group) || m.Unsubscribed(p.Group, p.Topic) || m.isLite(p.Group, p.Topic) {

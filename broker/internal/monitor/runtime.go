@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/stats"
 	"rocketd/compat"
 	"rocketd/protocol/message"
 )

@@ -16,7 +16,7 @@ import (
 	"math/bits"
 	"strings"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
 	"rocketd/protocol/message"
+	"rocketd/store/metadata"
 )
 
 const bufferRetryInterval = time.Second
@@ -48,10 +48,10 @@ func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
 }
 
 // Unreturned calls add with ranges of queue offsets that cover the unacknowledged messages of the buffered checkpoints.
-func (s *Service) Unreturned(add func(first meta.Offset, last int64)) {
+func (s *Service) Unreturned(add func(first metadata.Offset, last int64)) {
 	checkpoints, _, _ := s.buffer.Records()
 	for key, b := range setOf(checkpoints) {
-		add(meta.Offset{Topic: key.Topic, Group: key.Group, QueueID: key.QueueID, Offset: b.oldest(key)}, b.newest(key))
+		add(metadata.Offset{Topic: key.Topic, Group: key.Group, QueueID: key.QueueID, Offset: b.oldest(key)}, b.newest(key))
 	}
 }
 

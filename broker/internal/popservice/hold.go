@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/store"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/longpoll"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"

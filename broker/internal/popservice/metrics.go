@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/metrics"
 	"rocketd/protocol/message"
 	"rocketd/store"

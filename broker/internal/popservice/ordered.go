@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/broker/longpoll"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

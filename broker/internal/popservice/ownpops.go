@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 )
 
 // maxRenewed limits the recorded renewals of earlier pops. Further ones are renewed even after their ack, as in Java.

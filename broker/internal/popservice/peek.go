@@ -11,7 +11,7 @@ package popservice
 import (
 	"context"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"

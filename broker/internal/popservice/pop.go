@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/longpoll"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"

@@ -11,7 +11,7 @@ import (
 	"context"
 	"time"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol/message"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // revive.go: writes checkpoints and acks, which are timer messages for the revive topic, and runs the revive service
-// (broker/pop), which stores unacknowledged messages in the consumer group's retry topic.
+// (broker/internal/pop), which stores unacknowledged messages in the consumer group's retry topic.
 
 package popservice
 
@@ -9,13 +9,13 @@ import (
 	"math"
 	"time"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/pop"
-	"rocketd/broker/stats"
-	"rocketd/internal/storage/rocksdb/pending"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/rocksdb/pending"
 )
 
 // writeCheckpoint stores another checkpoint for a message that was popped earlier.

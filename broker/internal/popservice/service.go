@@ -18,19 +18,19 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/durable"
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/table"
+	"rocketd/store/metadata"
 )
 
 // Settings are the keys of POP consumption. The fields equal those of broker.PopSettings, which documents them.
@@ -78,11 +78,11 @@ type Deps struct {
 	ReviveTopic  string
 	ReviveQueues int32
 
-	OrdersFile, BufferFile *table.File
+	OrdersFile, BufferFile *jsontable.File
 
-	Topics  *meta.Topics
-	Groups  *meta.Groups
-	Offsets *meta.Offsets
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
 	Parked  *longpoll.Table
 	Stats   *stats.Stats
 	Clock   clockwork.Clock
@@ -142,10 +142,10 @@ type Role interface {
 	CheckStillMaster() error
 	MayHaveSuccessor() bool
 	CheckGrantsLeases() error
-	Durability() durable.For
+	Durability() groupcommit.For
 	AwaitOffsets(ctx context.Context) error
 	HasReplicatedSince(t time.Time) bool
-	ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any)
+	ParkUntilDurable(c *remoting.Call, waitFor groupcommit.For, endOffset int64, header any)
 }
 
 // Cluster sends requests to other Brokers; see cluster.Client.
@@ -156,7 +156,7 @@ type Cluster interface {
 	Forward(m *message.Message, topic string) error // to any master that has the topic
 }
 
-// Positions chooses and saves the start offsets of new groups; see position.Tracker.
+// Positions chooses and saves the start offsets of new groups; see offsetreset.Tracker.
 type Positions interface {
 	MayBeReused(phyOffset int64) bool
 	DefaultStart(topic string, queueID int32) int64
@@ -296,7 +296,7 @@ func OriginalTopic(topic, group string) string {
 	return topic
 }
 
-// GroupTombstone returns the key under which meta.Topics.Removed records a consumer group's deletion, so that its older
+// GroupTombstone returns the key under which metadata.Topics.Removed records a consumer group's deletion, so that its older
 // popped messages are not redelivered. The key cannot clash with a topic, because no topic name contains '@'.
 func GroupTombstone(group string) string { return "@" + group }
 

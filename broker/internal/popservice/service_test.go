@@ -12,21 +12,21 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/durable"
-	"rocketd/broker/longpoll"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/table"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 var queue = pop.Queue{Topic: "T", Group: "G"}
@@ -47,12 +47,12 @@ func (noStarts) MayBeReused(int64) bool       { return false }
 // master is a Broker without slaves.
 type master struct{ Role }
 
-func (master) AcceptsWrites() bool     { return true }
-func (master) ActsAsMaster() bool      { return true }
-func (master) MayActAsMaster() bool    { return false }
-func (master) CheckReadable() error    { return nil }
-func (master) CheckWritable() error    { return nil }
-func (master) Durability() durable.For { return 0 }
+func (master) AcceptsWrites() bool         { return true }
+func (master) ActsAsMaster() bool          { return true }
+func (master) MayActAsMaster() bool        { return false }
+func (master) CheckReadable() error        { return nil }
+func (master) CheckWritable() error        { return nil }
+func (master) Durability() groupcommit.For { return 0 }
 
 func (master) MayHaveSuccessor() bool   { return false }
 func (master) CheckGrantsLeases() error { return nil }
@@ -84,14 +84,14 @@ func newFixtureWith(t *testing.T, clock clockwork.Clock) *fixture {
 	st, err := store.Open(cfg, store.Deps{FS: disk, Clock: clock})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, st.Close()) })
-	file := func(name string) *table.File {
-		return &table.File{Path: "/store/config/" + name, FS: disk, Clock: clock}
+	file := func(name string) *jsontable.File {
+		return &jsontable.File{Path: "/store/config/" + name, FS: disk, Clock: clock}
 	}
 	topic, host := protocol.NewTopicConfig("T", 1, 1, 6), netip.MustParseAddrPort("127.0.0.1:10911")
 	s := New(Deps{
 		Config:     func() Config { return Config{TimerMaxDelaySec: 60, BrokerPermission: protocol.PermRead} },
 		BrokerName: "broker-a", StoreHost: host, ReviveTopic: "revive", ReviveQueues: 1, OrdersFile: file("orders"), BufferFile: file("buffer"),
-		Topics: meta.NewTopics(file("topics")), Groups: meta.NewGroups(file("groups")), Offsets: meta.NewOffsets(file("offsets")),
+		Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Offsets: metadata.NewOffsets(file("offsets")),
 		Parked: longpoll.New(clock), Stats: stats.New(clock, message.IsSystemTopic), Clock: clock, Random: func(int32) int32 { return 0 },
 		Positions: noStarts{}, Role: master{}, Accounting: noAccounting{}, HandingOver: func() bool { return false },
 
@@ -221,7 +221,7 @@ func TestAnActingMasterRecoversOffsetsWithoutReturningThem(t *testing.T) {
 	f.Lead()
 	require.EqualValues(t, 2, f.committed())
 	require.Equal(t, f.logEnd(), f.store.Marks().Flushed)
-	require.Empty(t, f.Offsets.Ahead(new(meta.Committed)), "the master may have reset the offset")
+	require.Empty(t, f.Offsets.Ahead(new(metadata.Committed)), "the master may have reset the offset")
 }
 
 type noAccounting struct{}

@@ -12,10 +12,10 @@ import (
 	"fmt"
 	"math"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/compat/fastjson"
-	"rocketd/internal/storage/rocksdb/pending"
 	"rocketd/protocol/message"
+	"rocketd/store/rocksdb/pending"
 )
 
 // unackedPops is the result of the timer queue's records before next.

@@ -17,14 +17,14 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 // consumer pops from a Service with a timer and a revive service, in virtual time. It changes each invisible time before its end.
@@ -292,7 +292,7 @@ func TestUnreturnedCoversAllMessagesOfAPop(t *testing.T) {
 		c.Role = actingMaster{}
 		c.popTwo(4000)
 		var bounds []int64
-		c.Unreturned(func(first meta.Offset, last int64) { bounds = append(bounds, first.Offset, last) })
+		c.Unreturned(func(first metadata.Offset, last int64) { bounds = append(bounds, first.Offset, last) })
 		require.Equal(t, []int64{2, 3}, bounds)
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"math/bits"
 
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 )
 
 const (

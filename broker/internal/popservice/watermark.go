@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"rocketd/broker/delay"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/delay"
+	"rocketd/broker/internal/pop"
 )
 
 // reviveWatermark is the timer's watermark as the revive service sees it: every checkpoint and ack that was due before it is

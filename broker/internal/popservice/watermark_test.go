@@ -13,7 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/delay"
+	"rocketd/broker/internal/delay"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )

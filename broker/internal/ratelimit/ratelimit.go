@@ -13,7 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/longpoll"
+	"rocketd/broker/internal/longpoll"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/failure"
 	"rocketd/limit"

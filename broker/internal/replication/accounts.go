@@ -15,8 +15,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/access"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
@@ -55,7 +55,7 @@ func (m *Manager) replaceAccounts(ctx context.Context, master string, users []by
 
 // fetchUserDeleted asks a replica whose accounts look new whether it has deleted a user. Without that fact, JoinCluster on
 // this Broker would copy the user back from another master.
-func (n *node) fetchUserDeleted(ctx context.Context, addr string, theirs access.Copy) error {
+func (n *node) fetchUserDeleted(ctx context.Context, addr string, theirs auth.Copy) error {
 	if n.cfg.Credentials.AccessKey == "" || !n.onlyInitialUsers(theirs.Users) || n.Accounts.HasDeletedUser() {
 		return nil
 	}
@@ -74,12 +74,12 @@ func lacksPassword(u protocol.UserInfo) bool { return u.Password == protocol.Hid
 
 // completeAccounts adds the ACLs to another replica's AUTH_LIST_USER response. If that hides the passwords, because the
 // request was not signed, it requests the users again.
-func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users []byte) (access.Copy, error) {
+func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users []byte) (auth.Copy, error) {
 	acls, err := n.fetch(ctx, addr, request(protocol.AuthListAcl))
 	if err != nil {
-		return access.Copy{}, err
+		return auth.Copy{}, err
 	}
-	theirs, err := access.ReadCopy(users, acls)
+	theirs, err := auth.ReadCopy(users, acls)
 	if err != nil || n.cfg.ClusterSigns || !slices.ContainsFunc(theirs.Users, lacksPassword) {
 		return theirs, err
 	}
@@ -89,12 +89,12 @@ func (n *node) completeAccounts(ctx context.Context, addr, haAddr string, users 
 	req.SetField(replicaPortField, own[strings.LastIndexByte(own, ':')+1:])
 	n.credentials.Sign(req)
 	if users, err = n.fetch(ctx, addr, req); err != nil {
-		return access.Copy{}, err
+		return auth.Copy{}, err
 	}
-	return access.ReadCopy(users, acls)
+	return auth.ReadCopy(users, acls)
 }
 
-func (n *node) setAccounts(theirs access.Copy) error {
+func (n *node) setAccounts(theirs auth.Copy) error {
 	return n.Accounts.Follow(theirs.Users, theirs.ACLs, n.cfg.InitialUsers...)
 }
 
@@ -168,15 +168,15 @@ func (n *node) copyClusterAccounts(ctx context.Context) error {
 }
 
 // fetchAccounts reads the accounts of a Broker that shares the cluster credentials or, without any, of another replica.
-func (n *node) fetchAccounts(ctx context.Context, addr string) (access.Copy, error) {
+func (n *node) fetchAccounts(ctx context.Context, addr string) (auth.Copy, error) {
 	if n.cfg.Credentials.AccessKey == "" {
 		users, err := n.fetch(ctx, addr, request(protocol.AuthListUser))
 		if err != nil {
-			return access.Copy{}, err
+			return auth.Copy{}, err
 		}
 		return n.completeAccounts(ctx, addr, "", users)
 	}
-	return access.Fetch(addr, n.cfg.Credentials, n.cfg.Alternate, func(addr string, req *protocol.Command) ([]byte, error) {
+	return auth.Fetch(addr, n.cfg.Credentials, n.cfg.Alternate, func(addr string, req *protocol.Command) ([]byte, error) {
 		if !n.cfg.ClusterSigns {
 			n.cfg.Credentials.Sign(req)
 		}

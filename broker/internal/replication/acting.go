@@ -19,8 +19,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/durable"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/notify"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -179,9 +179,9 @@ func (m *Manager) ActsAsMaster() bool { return m.slave == nil || m.slave.mode.is
 
 // CancelDurability is Durability for a record that cancels a delivery. An acting master without that record would deliver
 // anyway, so even an asynchronous master waits for its slave.
-func (m *Manager) CancelDurability() durable.For {
+func (m *Manager) CancelDurability() groupcommit.For {
 	if m.cfg.ActingMaster && (m.hasSavedSlaves.Load() || len(m.ha.Slaves()) > 0) {
-		return m.Durability() | durable.Slaves
+		return m.Durability() | groupcommit.Slaves
 	}
 	return m.Durability()
 }

@@ -11,10 +11,10 @@ import (
 	"fmt"
 	"slices"
 
-	"rocketd/broker/election"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // enter records the epoch in the epoch files. A Broker whose store has lost data discards its broker id.

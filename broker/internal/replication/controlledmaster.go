@@ -8,8 +8,8 @@ package replication
 import (
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/store"
 )

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/store"
 )

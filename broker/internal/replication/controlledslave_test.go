@@ -13,12 +13,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // partialMaster is a master that has the records of a store only up to an offset.

@@ -17,10 +17,10 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/election"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

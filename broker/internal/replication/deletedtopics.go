@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 )
 
 // maxNewTopicAge is how long the configuration of a new topic is assumed to take to a slave that saves no deletionOffsets.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/ttlcache"
 	"rocketd/internal/base/version"

@@ -16,11 +16,11 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 const (

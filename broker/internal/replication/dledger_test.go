@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 )
 
 func TestDLedgerLogsDivergeWhereTheirCommonTermEnds(t *testing.T) {

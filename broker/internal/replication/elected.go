@@ -17,12 +17,12 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/durable"
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/store"
 )
@@ -88,10 +88,10 @@ func (r *electedMaster) start(g *run.Group, stages Stages) {
 	})
 }
 
-func (r *electedMaster) AcceptsWrites() bool     { return true }
-func (r *electedMaster) Durability() durable.For { return durable.Disk | durable.Slaves }
-func (r *electedMaster) onFlush(int64)           { r.advanceConfirmOffset() }
-func (r *electedMaster) onAck()                  { r.advanceConfirmOffset() }
+func (r *electedMaster) AcceptsWrites() bool         { return true }
+func (r *electedMaster) Durability() groupcommit.For { return groupcommit.Disk | groupcommit.Slaves }
+func (r *electedMaster) onFlush(int64)               { r.advanceConfirmOffset() }
+func (r *electedMaster) onAck()                      { r.advanceConfirmOffset() }
 
 func (r *electedMaster) CheckReadable() error {
 	select {

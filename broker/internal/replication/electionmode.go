@@ -8,9 +8,9 @@ package replication
 import (
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/run"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
 )
 

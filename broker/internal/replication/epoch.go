@@ -17,10 +17,10 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/election"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
-	"rocketd/vfs"
 )
 
 // Voter is this Broker's node in the Raft group that elects the master. vote.Node implements it.

@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/election"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol/message"
-	"rocketd/table"
-	"rocketd/vfs"
 )
 
 // maxEpochCheckpointBytes is far more than the 1,000 epochs that Java can replicate.
@@ -29,12 +29,12 @@ func readEpochCheckpoint(fsys vfs.FS, name string) (epochs election.Epochs, dama
 	if damage == nil && len(epochs) > 0 {
 		return epochs, nil, nil
 	}
-	epochs, err = readEpochs(fsys, name+table.BackupSuffix)
+	epochs, err = readEpochs(fsys, name+jsontable.BackupSuffix)
 	if err == nil && (damage == nil || len(epochs) > 0) {
 		return epochs, damage, nil
 	}
 	return nil, nil, fmt.Errorf("%w. Copy the file from another Broker of the replica group, or remove it and its %s file: "+
-		"the Broker then rejoins only if its commit log is a prefix of the master's", errors.Join(damage, err), table.BackupSuffix)
+		"the Broker then rejoins only if its commit log is a prefix of the master's", errors.Join(damage, err), jsontable.BackupSuffix)
 }
 
 func readEpochs(fsys vfs.FS, name string) (epochs election.Epochs, err error) {
@@ -93,7 +93,7 @@ func writeEpochCheckpoint(fsys vfs.FS, name string, epochs election.Epochs) erro
 	if err := vfs.MkdirAllSync(fsys, path.Dir(name)); err != nil {
 		return err
 	}
-	for _, file := range []string{name + table.BackupSuffix, name} {
+	for _, file := range []string{name + jsontable.BackupSuffix, name} {
 		var err error
 		if len(epochs) > 0 {
 			err = vfs.WriteFileAtomic(fsys, file, text)

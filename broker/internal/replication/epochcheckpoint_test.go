@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 )
 
 const epochCheckpointName = "/store/epochFileCheckpoint"

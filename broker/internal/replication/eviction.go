@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/election"
 	"rocketd/internal/base/run"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

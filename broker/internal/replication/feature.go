@@ -10,10 +10,10 @@ import (
 	"errors"
 	"fmt"
 
-	"rocketd/broker/meta"
 	"rocketd/internal/model/deletion"
 	"rocketd/protocol"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // Feature describes one feature's services and state. A nil function is skipped.
@@ -43,7 +43,7 @@ type Feature struct {
 	// Return sends a returning master what this slave could not store while it was acting master.
 	Return func(ctx context.Context, master string) error
 	// Unreturned lists ranges of messages that the master's consumer offsets must not pass until Return has succeeded.
-	Unreturned func(add func(first meta.Offset, last int64))
+	Unreturned func(add func(first metadata.Offset, last int64))
 }
 
 // Service is a feature's background work, with one function for each role of the Broker (services.go).

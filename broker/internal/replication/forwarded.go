@@ -6,21 +6,21 @@
 package replication
 
 import (
-	"rocketd/broker/durable"
+	"rocketd/broker/internal/groupcommit"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )
 
 // SendDurability is Durability for a send request. A forwarded message waits for the fsync and for a connected slave in every mode.
-func (m *Manager) SendDurability(req *protocol.Command) durable.For {
+func (m *Manager) SendDurability(req *protocol.Command) groupcommit.For {
 	missing := m.Durability()
 	if !IsForwarded(req) {
 		return missing
 	}
 	if m.ha.CopiedTo(m.maxOffset()-m.Settings().HAMaxGapNotInSync) > 0 { // a slave that is being rebuilt must not stop the deliveries
-		missing |= durable.Slaves
+		missing |= groupcommit.Slaves
 	}
-	return missing | durable.Disk
+	return missing | groupcommit.Disk
 }
 
 // IsForwarded reports whether a request is a send by which another Broker passes on a message.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

@@ -19,10 +19,10 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/table"
 )
 
 const (
@@ -47,8 +47,8 @@ type leases struct {
 }
 
 type leaseState struct {
-	acted atomic.Bool // this slave has been acting master since it last applied the master's leases
-	file  *table.File // set by LoadLeases
+	acted atomic.Bool     // this slave has been acting master since it last applied the master's leases
+	file  *jsontable.File // set by LoadLeases
 
 	saving  chan struct{}           // a semaphore for the file and the following fields
 	saved   map[string]fastjson.Raw // the content of the file
@@ -158,7 +158,7 @@ func (m *Manager) WithLeases(serve remoting.Handler[protocol.Empty, protocol.Emp
 }
 
 // LoadLeases restores the leases from a file. The other metadata must be loaded.
-func (m *Manager) LoadLeases(file *table.File) error {
+func (m *Manager) LoadLeases(file *jsontable.File) error {
 	m.leases.file = file
 	return file.Load(func(text []byte) error {
 		var l leases

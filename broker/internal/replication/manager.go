@@ -17,19 +17,19 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
-	"rocketd/broker/durable"
-	"rocketd/broker/ha"
-	"rocketd/broker/meta"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ha"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/innerlink"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/link"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 // Config is the static configuration.
@@ -77,12 +77,12 @@ type Cluster interface {
 
 // Metadata is the replicated metadata.
 type Metadata struct {
-	Topics   *meta.Topics
+	Topics   *metadata.Topics
 	Mappings Mappings
-	Groups   *meta.Groups
-	Modes    *meta.RequestModes
-	Accounts *access.Accounts
-	Offsets  *meta.Offsets
+	Groups   *metadata.Groups
+	Modes    *metadata.RequestModes
+	Accounts *auth.Accounts
+	Offsets  *metadata.Offsets
 	Manifest *Manifest
 }
 
@@ -109,13 +109,13 @@ type Deps struct {
 	Settings func() Settings
 	Addr     func() string // the advertised address for requests
 	Cluster  Cluster
-	Pending  *durable.Sends // the requests that wait for an fsync or for slaves
+	Pending  *groupcommit.Sends // the requests that wait for an fsync or for slaves
 	Discard  diagnostics.DiscardFunc
 
 	FS         vfs.FS
 	Clock      clockwork.Clock
 	Log, HALog zerolog.Logger
-	Links      *link.Links // secures the connections of Listen and Dial
+	Links      *innerlink.Links // secures the connections of Listen and Dial
 	Listen     func(network, addr string) (net.Listener, error)
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
 	NewLogID   func() int64 // returns a random positive id for a commit log
@@ -337,17 +337,17 @@ func (m *Manager) PeerClosed(peer uint64) {
 
 // ParkUntilDurable delays a response until the commit log up to endOffset is fsynced, replicated, or both, as waitFor
 // specifies. The handler must then return remoting.Parked immediately.
-func (m *Manager) ParkUntilDurable(c *remoting.Call, waitFor durable.For, endOffset int64, header any) {
+func (m *Manager) ParkUntilDurable(c *remoting.Call, waitFor groupcommit.For, endOffset int64, header any) {
 	replicas, _ := m.RequiredReplicas()
 	m.Pending.Add(c, header, endOffset, waitFor, max(replicas-1, 1))
-	if waitFor&durable.Disk != 0 {
+	if waitFor&groupcommit.Disk != 0 {
 		if flushed := m.store.Marks().Flushed; flushed >= endOffset { // the fsync ended before Add
 			m.OnFlush(flushed, nil)
 		} else {
 			m.requestFlush()
 		}
 	}
-	if waitFor&durable.Slaves != 0 {
+	if waitFor&groupcommit.Slaves != 0 {
 		m.onAck()        // the slaves may have acknowledged endOffset already
 		if m.Deposed() { // WatchEpoch may have given up before Add
 			m.Pending.GiveUp()

@@ -17,21 +17,21 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
-	"rocketd/broker/durable"
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ha"
 	"rocketd/broker/internal/statictopic"
-	"rocketd/broker/meta"
-	"rocketd/certs"
+	"rocketd/internal/auth"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/base/certs"
+	"rocketd/internal/base/jsontable"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/internal/testing/testkit"
-	"rocketd/link"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/table"
-	"rocketd/vfs"
+	"rocketd/store/metadata"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -63,23 +63,23 @@ type testManager struct {
 // openManager opens a Manager on disk. It returns the error of Open. The store runs until stop.
 func openManager(t *testing.T, disk vfs.FS, cfg Config, epoch *Epoch) (*testManager, error) {
 	clock, settings := clockwork.NewRealClock(), ha.DefaultSettings()
-	file := func(name string) *table.File {
-		return &table.File{Path: "/store/config/" + name, FS: disk, Clock: clock}
+	file := func(name string) *jsontable.File {
+		return &jsontable.File{Path: "/store/config/" + name, FS: disk, Clock: clock}
 	}
-	links, err := link.New(link.DefaultInnerConfig(), certs.DefaultTLSConfig(), remoting.Credentials{}, zerolog.Nop())
+	links, err := innerlink.New(innerlink.DefaultInnerConfig(), certs.DefaultTLSConfig(), remoting.Credentials{}, zerolog.Nop())
 	require.NoError(t, err)
 	cfg.ClusterName, cfg.BrokerName, cfg.StoreDir = "C", "B", "/store"
 	m := &testManager{t: t, visible: make(chan store.Arrival, 10)}
 	m.Manager = New(cfg, Deps{
 		Metadata: Metadata{
-			Topics: meta.NewTopics(file(TopicsFile)), Groups: meta.NewGroups(file(GroupsFile)), Modes: meta.NewRequestModes(file(ModesFile)),
-			Accounts: access.NewAccounts(file(AccountsFile)), Offsets: meta.NewOffsets(file(OffsetsFile)),
-			Mappings: statictopic.New(file(MappingsFile), "B", meta.NewTopics(file(TopicsFile))), Manifest: NewManifest(file("tableManifest.json")),
+			Topics: metadata.NewTopics(file(TopicsFile)), Groups: metadata.NewGroups(file(GroupsFile)), Modes: metadata.NewRequestModes(file(ModesFile)),
+			Accounts: auth.NewAccounts(file(AccountsFile)), Offsets: metadata.NewOffsets(file(OffsetsFile)),
+			Mappings: statictopic.New(file(MappingsFile), "B", metadata.NewTopics(file(TopicsFile))), Manifest: NewManifest(file("tableManifest.json")),
 		},
 		Hooks:    Hooks{WakeConsumers: func(a store.Arrival) { m.visible <- a }, Register: func() {}},
 		Settings: func() Settings { return Settings{Settings: &settings} },
 		Addr:     func() string { return "b:10911" },
-		Pending:  durable.New(clock, 10, func() durable.Timeouts { return durable.Timeouts{Disk: time.Minute, Slaves: time.Minute} }),
+		Pending:  groupcommit.New(clock, 10, func() groupcommit.Timeouts { return groupcommit.Timeouts{Disk: time.Minute, Slaves: time.Minute} }),
 		FS:       disk, Clock: clock, Links: links, NewLogID: func() int64 { return 1 + rand.Int64N(1<<62) },
 	}, epoch)
 

@@ -14,9 +14,9 @@ import (
 	"slices"
 	"sync"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
-	"rocketd/table"
+	"rocketd/internal/base/jsontable"
+	"rocketd/store/metadata"
 )
 
 // The names of the metadata files in the config directory that slaves replicate.
@@ -42,7 +42,7 @@ type manifestContent struct {
 
 // Manifest records which metadata files this store has written and which it has lost (tableManifest.json).
 type Manifest struct {
-	*table.Kept
+	*jsontable.Kept
 	progress []ProgressFile
 
 	mu      sync.Mutex
@@ -50,10 +50,10 @@ type Manifest struct {
 }
 
 // NewManifest returns an empty manifest that is saved in f. It is needed before the features are created.
-func NewManifest(f *table.File, progress ...ProgressFile) *Manifest {
+func NewManifest(f *jsontable.File, progress ...ProgressFile) *Manifest {
 	m := &Manifest{progress: progress}
 	f.Dispensable = true
-	m.Kept = table.Keep(f, m.read, m.print)
+	m.Kept = jsontable.Keep(f, m.read, m.print)
 	return m
 }
 
@@ -98,11 +98,11 @@ func (m *Manifest) setLost(names []string) { m.set(&m.content.Lost, names) }
 
 // exists reports whether a file or its backup has any content, or cannot be examined.
 func (m *Manifest) exists(name string) bool {
-	if name == OffsetsFile && m.exists(meta.LightOffsetsFile) {
+	if name == OffsetsFile && m.exists(metadata.LightOffsetsFile) {
 		return true
 	}
 	file := filepath.Join(filepath.Dir(m.Path), name)
-	return slices.ContainsFunc([]string{file, file + table.BackupSuffix}, func(path string) bool {
+	return slices.ContainsFunc([]string{file, file + jsontable.BackupSuffix}, func(path string) bool {
 		info, err := m.FS.Stat(path)
 		return !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Size > 0)
 	})

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 )
 
 func TestOnlyItsOwnRequestsMarkAVerifiedSlaveAsMasked(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -98,7 +98,7 @@ func (m *Manager) OnQueueRecreated(topic string, queueID int32) {
 	}
 	lowered := false
 	for _, group := range m.Offsets.GroupsOf(topic) {
-		m.pending.addOffset(meta.Offset{Topic: topic, Group: group, QueueID: queueID})
+		m.pending.addOffset(metadata.Offset{Topic: topic, Group: group, QueueID: queueID})
 		if offset, _ := m.Offsets.Query(group, topic, queueID); offset > 0 {
 			m.Offsets.Commit(group, topic, queueID, 0)
 			lowered = true
@@ -314,7 +314,7 @@ func (s *slave) syncTable(ctx context.Context, t replicatedTable, version string
 
 // syncOffsets puts the master's consumer offsets into next, unless they are unchanged on both sides.
 func (s *slave) syncOffsets(ctx context.Context, version string, next *progress) error {
-	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || len(s.Offsets.Ahead(new(meta.Committed))) > 0 {
+	if version == "" || version != s.applied.Load().offsets || s.pending.refetch.Load() || len(s.Offsets.Ahead(new(metadata.Committed))) > 0 {
 		offsets, err := s.fetchOffsets(ctx, s.masterAddr())
 		if err != nil {
 			return fmt.Errorf("offsets: %w", err)
@@ -332,7 +332,7 @@ func (s *slave) syncOffsets(ctx context.Context, version string, next *progress)
 
 // pushOffsets sends the master the offsets that were committed on this slave and are ahead of the master's, up to the
 // first message whose record the master lacks.
-func (s *slave) pushOffsets(ctx context.Context, master *meta.Committed) error {
+func (s *slave) pushOffsets(ctx context.Context, master *metadata.Committed) error {
 	ahead := s.Offsets.Ahead(master)
 	pending := s.features.unreturned() // after the offsets, so that it has every pop that has advanced them
 	if len(pending.Table) > 0 {

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func TestASlaveThatLagsBehindAppliesConfirmedProgress(t *testing.T) {

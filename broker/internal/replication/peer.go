@@ -12,13 +12,13 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/queuemap"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/store"
 )

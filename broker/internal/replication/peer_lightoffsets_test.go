@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
-	"rocketd/vfs"
 )
 
 // configuredMaster responds to every request with its configuration.

@@ -16,15 +16,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"rocketd/broker/meta"
 	"rocketd/internal/base/notify"
 	"rocketd/protocol"
+	"rocketd/store/metadata"
 )
 
 // progress is a snapshot of another Broker's progress.
 type progress struct {
-	features map[string][]byte // by the name of the Feature
-	offsets  *meta.Committed   // the other Broker's consumer offsets; nil if unchanged
+	features map[string][]byte   // by the name of the Feature
+	offsets  *metadata.Committed // the other Broker's consumer offsets; nil if unchanged
 	leases   leases
 	partial  bool // it has only the features whose Progress is Confirmed
 
@@ -66,12 +66,12 @@ func (n *node) fetchSnapshots(ctx context.Context, addr string, features Feature
 }
 
 // fetchOffsets fetches the consumer offsets, which include those of the transaction checks.
-func (n *node) fetchOffsets(ctx context.Context, addr string) (*meta.Committed, error) {
+func (n *node) fetchOffsets(ctx context.Context, addr string) (*metadata.Committed, error) {
 	body, err := n.call(ctx, addr, request(protocol.GetAllConsumerOffset))
 	if err != nil {
 		return nil, err
 	}
-	return meta.ReadCommitted(body)
+	return metadata.ReadCommitted(body)
 }
 
 // pendingProgress holds offsets fetched from the master until the slave has fsynced the commit log that they refer to.
@@ -110,7 +110,7 @@ func (w *pendingProgress) onFlush(flushed int64) {
 }
 
 // addOffset adds to the pending snapshot a consumer offset that the slave has since sent to the master.
-func (w *pendingProgress) addOffset(o meta.Offset) {
+func (w *pendingProgress) addOffset(o metadata.Offset) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.progress != nil && w.progress.offsets != nil {

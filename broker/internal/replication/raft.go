@@ -11,10 +11,10 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/store"
 )

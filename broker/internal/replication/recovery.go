@@ -22,7 +22,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"

@@ -16,10 +16,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 // failingGroup is a NameServer and a slave that fail with the given errors. Each attempt takes ten seconds.

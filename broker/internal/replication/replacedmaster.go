@@ -9,7 +9,7 @@ import (
 	"context"
 	"errors"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 )
 
 var errEarlierEpoch = errors.New("this slave has not reached the master's last epoch")

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func TestAnElectedSlaveAcceptsOnlyATailThatContinuesItsEpoch(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
+	"rocketd/store/metadata"
 )
 
 // unreturned has the queue offsets of messages whose records the master lacks, by topic@group and queue ID. It is also the body of
@@ -33,7 +33,7 @@ func (fs Features) unreturned() unreturned {
 		if f.Unreturned == nil {
 			continue
 		}
-		f.Unreturned(func(o meta.Offset, last int64) {
+		f.Unreturned(func(o metadata.Offset, last int64) {
 			key := o.Topic + "@" + o.Group
 			if u.Table[key] == nil {
 				u.Table[key] = map[int32][]offsetRange{}
@@ -45,7 +45,7 @@ func (fs Features) unreturned() unreturned {
 }
 
 // limit lowers a slave's consumer offset to the first unreturned message that the master's offset has not passed.
-func (u unreturned) limit(o meta.Offset, masterOffset int64) meta.Offset {
+func (u unreturned) limit(o metadata.Offset, masterOffset int64) metadata.Offset {
 	for _, r := range u.Table[o.Topic+"@"+o.Group][o.QueueID] {
 		if r.Last >= masterOffset {
 			o.Offset = min(o.Offset, max(r.First, masterOffset))
@@ -55,7 +55,7 @@ func (u unreturned) limit(o meta.Offset, masterOffset int64) meta.Offset {
 }
 
 // limitSlaveCommits applies a slave's response to the announcement.
-func (n *node) limitSlaveCommits(commits *meta.Committed, response []byte) error {
+func (n *node) limitSlaveCommits(commits *metadata.Committed, response []byte) error {
 	if len(response) == 0 {
 		return nil
 	}
@@ -68,7 +68,7 @@ func (n *node) limitSlaveCommits(commits *meta.Committed, response []byte) error
 		for id := range queues {
 			if offset, ok := commits.Query(group, topic, id); ok {
 				own, _ := n.Offsets.Query(group, topic, id)
-				commits.Add(u.limit(meta.Offset{Topic: topic, Group: group, QueueID: id, Offset: offset}, own))
+				commits.Add(u.limit(metadata.Offset{Topic: topic, Group: group, QueueID: id, Offset: offset}, own))
 			}
 		}
 	}

@@ -8,13 +8,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/meta"
+	"rocketd/store/metadata"
 )
 
 func TestAnUnreturnedPopLimitsTheOffsetUntilTheMasterHasPassedAllOfIt(t *testing.T) {
-	features := Features{{Unreturned: func(add func(meta.Offset, int64)) { add(meta.Offset{Topic: "T", Group: "G", Offset: 64}, 95) }}}
+	features := Features{{Unreturned: func(add func(metadata.Offset, int64)) { add(metadata.Offset{Topic: "T", Group: "G", Offset: 64}, 95) }}}
 	for masterOffset, want := range map[int64]int64{10: 64, 64: 64, 74: 74, 95: 95, 96: 200} {
-		limited := features.unreturned().limit(meta.Offset{Topic: "T", Group: "G", Offset: 200}, masterOffset)
+		limited := features.unreturned().limit(metadata.Offset{Topic: "T", Group: "G", Offset: 200}, masterOffset)
 		require.Equal(t, want, limited.Offset, "the master is at %d", masterOffset)
 	}
 }
@@ -27,9 +27,9 @@ func TestATakeoverAlsoReturnsWhatWasBufferedMeanwhile(t *testing.T) {
 			buffered--
 			return nil
 		},
-		Unreturned: func(add func(meta.Offset, int64)) {
+		Unreturned: func(add func(metadata.Offset, int64)) {
 			for range buffered {
-				add(meta.Offset{Topic: "T", Group: "G"}, 0)
+				add(metadata.Offset{Topic: "T", Group: "G"}, 0)
 			}
 		},
 	}}

@@ -10,8 +10,8 @@ import (
 	"maps"
 	"slices"
 
-	"rocketd/broker/durable"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/store"
@@ -26,7 +26,7 @@ type Role interface {
 	// CheckWritable returns an error if producers must retry later or on another Broker.
 	CheckWritable() error
 	// Durability returns what a write must wait for before it is acknowledged.
-	Durability() durable.For
+	Durability() groupcommit.For
 	// Recover reconciles the commit log and the loaded metadata at startup.
 	Recover(ctx context.Context) error
 
@@ -44,12 +44,12 @@ type Role interface {
 // staticRole implements replication to slaves without elections. Static masters and slaves both embed it.
 type staticRole struct{ *node }
 
-func (r staticRole) Durability() (missing durable.For) {
+func (r staticRole) Durability() (missing groupcommit.For) {
 	if r.cfg.SyncFlush {
-		missing |= durable.Disk
+		missing |= groupcommit.Disk
 	}
 	if required, _ := r.RequiredReplicas(); required > 1 {
-		missing |= durable.Slaves
+		missing |= groupcommit.Slaves
 	}
 	return missing
 }

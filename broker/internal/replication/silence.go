@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/remoting"
 )
 

@@ -11,7 +11,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/failure"

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"rocketd/compat/fastjson"
-	"rocketd/table"
+	"rocketd/internal/base/jsontable"
 )
 
 const (
@@ -42,7 +42,7 @@ type slaveAddrsFile struct {
 
 // slaveAddrs is the saved addresses by broker id. It is not safe for concurrent use.
 type slaveAddrs struct {
-	*table.Kept
+	*jsontable.Kept
 	rocketdMaster   bool
 	reporting       []int64
 	asyncFlush      bool // the slaves get data before its fsync
@@ -74,7 +74,7 @@ func (n *node) readSlaveAddrs() *slaveAddrs {
 
 func (n *node) newSlaveAddrs() *slaveAddrs {
 	s := &slaveAddrs{master: n.Addr(), addrs: map[int64]string{}, unlisted: map[int64]time.Time{}}
-	s.Kept = table.Keep(&table.File{
+	s.Kept = jsontable.Keep(&jsontable.File{
 		Path: filepath.Join(n.cfg.StoreDir, "config", "slaves.json"), FS: n.FS, Clock: n.Clock, Log: n.Log,
 		Dispensable: true, Holds: n.store.CheckMounted,
 	}, s.read, s.print)

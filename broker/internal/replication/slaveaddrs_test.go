@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 func TestSavedSlavesExpireAndApplyOnlyAtTheMastersAddress(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 )
 
 const (

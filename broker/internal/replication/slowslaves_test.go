@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 )
 
 // ackTime returns when a replica has fsynced a message that was sent at a time. Both are in milliseconds.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
-	"rocketd/broker/ha"
+	"rocketd/broker/internal/ha"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

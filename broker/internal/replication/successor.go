@@ -11,8 +11,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/election"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

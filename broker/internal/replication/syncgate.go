@@ -17,8 +17,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/election"
 	"rocketd/internal/base/run"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 )
 

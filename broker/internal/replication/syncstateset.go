@@ -8,7 +8,7 @@ package replication
 import (
 	"slices"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 	"rocketd/store"
 )
 

@@ -17,9 +17,9 @@ import (
 	"strings"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/table"
 )
 
 // The header fields of a request for the changes of a table.
@@ -42,7 +42,7 @@ type tableChanges[Table any] struct {
 }
 
 // changedSince returns a table's changes after the version that its Mark method returned, or nil if they are unknown.
-func changedSince[T any](records *table.Records[T], mark string) *table.Changes[T] {
+func changedSince[T any](records *jsontable.Records[T], mark string) *jsontable.Changes[T] {
 	text, _, _ := strings.Cut(mark, ".")
 	counter, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
@@ -87,7 +87,7 @@ func (m *Manager) ServeChanges(c *remoting.Call) (served bool, err error) {
 }
 
 // requestedChanges returns the entries that have changed since mark or are listed in also, and the deleted ones apart.
-func requestedChanges[T any](records *table.Records[T], mark string, also []string) (changes *table.Changes[T], deleted []string) {
+func requestedChanges[T any](records *jsontable.Records[T], mark string, also []string) (changes *jsontable.Changes[T], deleted []string) {
 	if changes = changedSince(records, mark); changes == nil {
 		return nil, nil
 	}
@@ -119,7 +119,7 @@ func (n *node) changesRequest(code int32, synced string) *protocol.Command {
 
 // requestChanges also requests the entries in own, such as groups that a heartbeat has created on the slave, so that the
 // result is the same as with the whole table.
-func requestChanges[T any](req *protocol.Command, since string, own *table.Changes[T]) {
+func requestChanges[T any](req *protocol.Command, since string, own *jsontable.Changes[T]) {
 	if own == nil || own.Extra || len(own.Entries) > maxAlsoNames {
 		return
 	}
@@ -164,7 +164,7 @@ func (n *node) applyGroupChanges(body []byte) error {
 	return n.Groups.FollowForbidden(response.Changes.ForbiddenTable)
 }
 
-func applyChanges[T any](records *table.Records[T], entries map[string]*T, deleted []string) error {
+func applyChanges[T any](records *jsontable.Records[T], entries map[string]*T, deleted []string) error {
 	if records.Dirty() { // a failed write has left changes that Get does not show
 		if err := records.Save(); err != nil {
 			return err

@@ -17,12 +17,12 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -125,7 +125,7 @@ func (r staticMaster) takeOverFrom(ctx context.Context, addr string) error {
 
 // fetchSlaveCommits returns the offsets that were committed on a slave. The others are this master's own, and would undo a
 // reset or a deletion that the slave has missed. A Java slave does not tell them apart.
-func (n *node) fetchSlaveCommits(ctx context.Context, addr string) (*meta.Committed, error) {
+func (n *node) fetchSlaveCommits(ctx context.Context, addr string) (*metadata.Committed, error) {
 	isDeleted, err := n.deletedSinceSync(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (n *node) fetchSlaveCommits(ctx context.Context, addr string) (*meta.Commit
 	var own struct {
 		Table map[string]map[int32]int64 `json:"committedAtSlave"`
 	}
-	offsets, err := meta.ReadCommitted(body)
+	offsets, err := metadata.ReadCommitted(body)
 	if err = errors.Join(err, fastjson.Unmarshal(body, &own)); err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/broker/election"
+	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"rocketd/broker/meta"
 	"rocketd/internal/base/pairs"
 	"rocketd/protocol/message"
+	"rocketd/store/metadata"
 )
 
 // Store is the part of the message store that an Index uses.
@@ -23,7 +23,7 @@ type Store interface {
 
 // Index follows the changes of the topic table when it is queried.
 type Index struct {
-	topics *meta.Topics
+	topics *metadata.Topics
 	store  Store
 
 	mu       sync.Mutex
@@ -37,7 +37,7 @@ type Index struct {
 const separators = "_+"
 
 // New returns an Index of the retry topics in topics and store.
-func New(topics *meta.Topics, store Store) *Index {
+func New(topics *metadata.Topics, store Store) *Index {
 	return &Index{topics: topics, store: store, counter: -1, names: map[string]bool{}}
 }
 

@@ -16,11 +16,11 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/model/queuemap"
 	"rocketd/protocol"
-	"rocketd/table"
+	"rocketd/store/metadata"
 )
 
 // maxQueues limits the logical queues of a topic, and physical queue ids.
@@ -37,17 +37,17 @@ var errRemapped = errors.New("rocketd does not support remapping the queues of a
 // watch the version of the topic table.
 type Table struct {
 	brokerName string
-	topics     *meta.Topics
-	records    *table.Records[queuemap.Mapping]
+	topics     *metadata.Topics
+	records    *jsontable.Records[queuemap.Mapping]
 
 	mu     sync.Mutex                         // serializes changes
 	queues atomic.Pointer[map[string]*Queues] // by topic; nil without static topics
 }
 
 // New returns an empty table backed by f.
-func New(f *table.File, brokerName string, topics *meta.Topics) *Table {
+func New(f *jsontable.File, brokerName string, topics *metadata.Topics) *Table {
 	name := func(m *queuemap.Mapping) *string { return &m.Topic }
-	return &Table{brokerName: brokerName, topics: topics, records: table.NewRecords(f, "topicQueueMappingInfoMap", name)}
+	return &Table{brokerName: brokerName, topics: topics, records: jsontable.NewRecords(f, "topicQueueMappingInfoMap", name)}
 }
 
 // change runs edit and then publishes the mappings that are on disk.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"rocketd/broker/filter"
+	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )

@@ -17,10 +17,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -83,7 +83,7 @@ type Deps struct {
 	LastMaster  func() time.Time       // when this process last ceased to be master
 	ExpectReply func(clientID string)  // Ports.ExpectReply
 
-	Guard     func() *access.Guard // returns nil if access control is disabled
+	Guard     func() *auth.Guard // returns nil if access control is disabled
 	NewClient func(callbacks *remoting.Mux) *remoting.Client
 
 	ReadHeartbeat    func(c *remoting.Call) (*protocol.Heartbeat, error)

@@ -15,9 +15,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -210,9 +210,9 @@ func (g *Gate) forMaster(r *clientrelay.Request) *protocol.Command {
 	switch cmd.SetField(protocol.ExtForClient, "true"); {
 	case guard == nil:
 	case r.Exempt: // the IP whitelist allows all requests that are relayed
-		return guard.Sign(access.AsItself(context.Background()), &cmd, r.Origin)
+		return guard.Sign(auth.AsItself(context.Background()), &cmd, r.Origin)
 	case r.User != "":
-		return guard.Sign(access.As(context.Background(), r.User), &cmd, r.Origin)
+		return guard.Sign(auth.As(context.Background(), r.User), &cmd, r.Origin)
 	}
 	return &cmd
 }

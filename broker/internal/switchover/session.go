@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

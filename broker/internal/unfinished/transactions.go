@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/internal/storage/rocksdb/pending"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/rocksdb/pending"
 )
 
 func (i *Import) importTransactions() error {

@@ -16,9 +16,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/internal/storage/rocksdb/pending"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/rocksdb/pending"
 )
 
 const retryInterval = 10 * time.Second

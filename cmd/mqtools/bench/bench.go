@@ -19,7 +19,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )

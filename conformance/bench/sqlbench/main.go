@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"rocketd/broker/filter"
 	"rocketd/conformance/bench/benchrun"
 	"rocketd/conformance/bench/rounds"
 	"rocketd/conformance/target"
+	"rocketd/internal/filter"
 	"rocketd/protocol/message"
 )
 

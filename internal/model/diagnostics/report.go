@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package diagnostics holds the failure history that servers record for the doctor (the health checks in admin/doctor),
+// Package diagnostics holds the failure history that servers record for the doctor (the health checks in tools/doctor),
 // and the doctor's thresholds. The history lets the doctor find a failure that occurred before it ran.
 //
 // report.go: the reports on the wire. They extend two standard requests, so a Java server needs no special treatment:

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"path"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // Name is the marker in the store directory. Only its existence matters.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
 )
 
 // Disk behaves like vfs.OS, except for pages marked with MarkBad.

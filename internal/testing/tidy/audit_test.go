@@ -20,7 +20,7 @@ func TestAdministrationIsAudited(t *testing.T) {
 	var rows [][]string
 	var audited string
 	for _, f := range sources(t) {
-		if f.path == "access/changes.go" {
+		if f.path == "internal/auth/changes.go" {
 			audited = f.text
 		} else if strings.HasSuffix(f.path, "/requests.go") {
 			rows = append(rows, changing.FindAllStringSubmatch(f.text, -1)...)
@@ -28,6 +28,6 @@ func TestAdministrationIsAudited(t *testing.T) {
 	}
 	require.Greater(t, len(rows), 30)
 	for _, row := range rows {
-		require.True(t, strings.Contains(audited, "protocol."+row[1]+":") || slices.Contains(betweenServers, row[1]), "access/changes.go lacks %s", row[1])
+		require.True(t, strings.Contains(audited, "protocol."+row[1]+":") || slices.Contains(betweenServers, row[1]), "internal/auth/changes.go lacks %s", row[1])
 	}
 }

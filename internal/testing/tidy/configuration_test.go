@@ -19,11 +19,11 @@ import (
 	"rocketd/broker"
 	"rocketd/conf/javakeys"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/cluster/controller"
 	"rocketd/internal/testing/docpage"
 	"rocketd/namesrv"
+	"rocketd/namesrv/controller"
 	"rocketd/proxy"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 // keySection is a heading of docs/configuration.md. Each key in starts opens the section for itself and for the
@@ -98,7 +98,7 @@ type keyPart struct {
 }
 
 func keyParts() []keyPart {
-	b, n, p, r := broker.DefaultConfig(), namesrv.DefaultConfig(), proxy.DefaultConfig(), route.DefaultConfig()
+	b, n, p, r := broker.DefaultConfig(), namesrv.DefaultConfig(), proxy.DefaultConfig(), replicator.DefaultConfig()
 	ofBroker, ofNamesrv := structsOf(reflect.TypeOf(b)), structsOf(reflect.TypeOf(n))
 	without := func(all, some []reflect.Type) []reflect.Type {
 		return slices.DeleteFunc(slices.Clone(all), func(s reflect.Type) bool { return slices.Contains(some, s) })
@@ -140,13 +140,13 @@ func TestConfigurationPage(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, strings.Contains(string(written), text), "docs/configuration.md is out of date: make configuration")
 
-	table, file := consoleKeyTable(t, meanings), filepath.Join(moduleRoot(t), "console/keys.tsv")
+	table, file := consoleKeyTable(t, meanings), filepath.Join(moduleRoot(t), "tools/console/keys.tsv")
 	if os.Getenv("UPDATE_GOLDEN") != "" {
 		require.NoError(t, os.WriteFile(file, []byte(table), 0o644))
 	}
 	written, err = os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, table, string(written), "console/keys.tsv is out of date: make configuration")
+	require.Equal(t, table, string(written), "tools/console/keys.tsv is out of date: make configuration")
 }
 
 // consoleKeyTable returns the Broker's keys with their defaults and descriptions as plain text, for the console.
@@ -176,7 +176,7 @@ func TestConfigurationPageHasEveryPrintedKey(t *testing.T) {
 		return text
 	}
 	for title, cfg := range map[string]any{
-		"Broker": broker.Config{}, "NameServer": namesrv.Config{}, "Controller": controller.Settings{}, "Proxy": proxy.Config{}, "Replication route": route.Config{},
+		"Broker": broker.Config{}, "NameServer": namesrv.Config{}, "Controller": controller.Settings{}, "Proxy": proxy.Config{}, "Replication route": replicator.Config{},
 	} {
 		text := part(title)
 		if title == "Broker" || title == "NameServer" {

@@ -56,7 +56,7 @@ func TestServersCannotStartPrograms(t *testing.T) {
 		require.Contains(t, importers["rocketd/broker"], "rocketd/cmd/rocketd")
 		require.Empty(t, importers["plugin"], system)
 		require.Equal(t, []string{credentials}, importers["os/exec"], system)
-		require.ElementsMatch(t, []string{"github.com/minio/minio-go/v7", "rocketd/internal/storage/archive/s3"}, importers[credentials], system)
+		require.ElementsMatch(t, []string{"github.com/minio/minio-go/v7", "rocketd/store/archive/s3"}, importers[credentials], system)
 	}
 
 	binary := filepath.Join(t.TempDir(), "rocketd.exe")

@@ -11,17 +11,17 @@ import (
 	"io"
 	"unicode/utf8"
 
-	"rocketd/admin/ask"
 	"rocketd/protocol/message"
+	"rocketd/tools/adminclient"
 )
 
 // maxDecompressedBytes is the size beyond which WriteRecord leaves a body compressed.
 const maxDecompressedBytes = 16 << 20
 
 // Write writes one line, with body in place of the message's.
-func Write(w io.Writer, m *ask.Message, body []byte, compressed bool) error {
+func Write(w io.Writer, m *adminclient.Message, body []byte, compressed bool) error {
 	line := struct {
-		ask.MessageView
+		adminclient.MessageView
 		PropertiesBase64 []byte `json:"propertiesBase64,omitempty"` // the stored properties, if JSON strings cannot hold them
 	}{MessageView: m.View(false)}
 	line.BrokerName, line.BodyBase64, line.Properties = m.Holder.Name, base64.StdEncoding.EncodeToString(body), message.ParseProperties(m.Properties)
@@ -38,7 +38,7 @@ func Write(w io.Writer, m *ask.Message, body []byte, compressed bool) error {
 
 // WriteRecord writes the line of a commit log record.
 func WriteRecord(w io.Writer, record []byte, brokerName string) error {
-	m := ask.Message{Holder: ask.Holder{Name: brokerName}}
+	m := adminclient.Message{Holder: adminclient.Holder{Name: brokerName}}
 	if err := message.DecodeRecord(record, &m.Message); err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
-	"rocketd/certs"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
@@ -60,7 +60,7 @@ var wall = clockwork.NewRealClock()
 type Config struct {
 	NameServers  func() []string
 	TLS          *certs.Client                                                     // TLS settings; nil for plaintext
-	Guard        func() *access.Guard                                              // returns the guard that signs requests, or nil
+	Guard        func() *auth.Guard                                                // returns the guard that signs requests, or nil
 	IsClientCall func(ctx context.Context) bool                                    // reports whether a request is made for a client rather than by the Proxy
 	Dial         func(ctx context.Context, network, addr string) (net.Conn, error) // nil means TCP
 	Log          zerolog.Logger

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -19,7 +19,7 @@ import (
 
 func configFor(nameServers ...string) Config {
 	return Config{
-		NameServers: func() []string { return nameServers }, Guard: func() *access.Guard { return nil },
+		NameServers: func() []string { return nameServers }, Guard: func() *auth.Guard { return nil },
 		IsClientCall: func(context.Context) bool { return true }, Log: zerolog.Nop(),
 	}
 }

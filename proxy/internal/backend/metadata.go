@@ -16,8 +16,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/access"
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )
@@ -34,7 +34,7 @@ func (p Part) isWritable() bool { return p.Perm&protocol.PermWrite != 0 && p.Wri
 func (cl *Cluster) Call(ctx context.Context, addr string, req *protocol.Command) ([]byte, error) {
 	ctx, cancel := clockwork.WithTimeout(ctx, wall, Timeout)
 	defer cancel()
-	resp, err := rpc.Check(cl.shared.Call(ctx, addr, cl.sign(access.AsItself(ctx), req, "")))
+	resp, err := rpc.Check(cl.shared.Call(ctx, addr, cl.sign(auth.AsItself(ctx), req, "")))
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -37,7 +37,7 @@ func (cl *Cluster) Peer(ctx context.Context, client *remoting.Client, broker, ad
 	if err != nil || m == nil || m.addr != addr || !m.conns.needsTest(conn.ID()) {
 		return conn, err
 	}
-	own, cancel := clockwork.WithTimeout(access.AsItself(ctx), wall, probeTimeout)
+	own, cancel := clockwork.WithTimeout(auth.AsItself(ctx), wall, probeTimeout)
 	defer cancel()
 	req := cl.sign(own, protocol.NewRequest[protocol.Empty](protocol.GetBrokerConfig, nil), "")
 	// A rebooted host resets the connection, and the client then opens another. A slow master must not delay every request, so a

@@ -7,7 +7,7 @@ package relay
 import (
 	"context"
 
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"

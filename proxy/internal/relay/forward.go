@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"rocketd/compat/fastjson"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"

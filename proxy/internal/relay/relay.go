@@ -19,10 +19,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/memlimit"
 	"rocketd/internal/base/ttlcache"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -58,10 +58,10 @@ type Broker interface {
 // Config configures a Server.
 type Config struct {
 	Cluster Cluster
-	Local   Broker               // nil in cluster mode
-	Guard   func() *access.Guard // returns nil if access control is disabled
+	Local   Broker             // nil in cluster mode
+	Guard   func() *auth.Guard // returns nil if access control is disabled
 	// CheckUsersLoaded returns an error if the guard has no users yet, and so rejects valid credentials.
-	CheckUsersLoaded func(guard *access.Guard) error
+	CheckUsersLoaded func(guard *auth.Guard) error
 	// CheckSend returns an error if the topic does not accept a message with these properties.
 	CheckSend func(ctx context.Context, topic, properties string) error
 

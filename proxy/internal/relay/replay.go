@@ -13,7 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )

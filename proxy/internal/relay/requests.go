@@ -10,7 +10,7 @@ import (
 	"context"
 	"strings"
 
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/publish"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"

@@ -16,9 +16,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/access"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/ttlcache"
-	"rocketd/internal/cluster/clientrelay"
+	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -98,7 +98,7 @@ func (se *session) connect(ctx context.Context, broker string, write bool) (l li
 // send sends cmd with the permissions of the client only. The request of an unauthenticated client stays unsigned.
 func (r *request) send(ctx context.Context, l link, original *protocol.Command) (*protocol.Command, error) {
 	cfg, cmd := &r.server.cfg, *original
-	ctx, cmd.Fields = access.As(ctx, r.user), slices.Clone(cmd.Fields)
+	ctx, cmd.Fields = auth.As(ctx, r.user), slices.Clone(cmd.Fields)
 	if l.addr == "" {
 		resp, err := cfg.Local.Handle(ctx, r.session, &cmd)
 		if errors.Is(err, remoting.ErrClosed) {

@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/memlimit"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/remoting"

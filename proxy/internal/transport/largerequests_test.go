@@ -11,7 +11,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/testing/testkit"
 )
 

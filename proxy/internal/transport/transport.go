@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"rocketd/certs"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/remoting"
 )

@@ -16,10 +16,10 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/pairs"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -42,7 +42,7 @@ type Store interface {
 // Deps are the dependencies of a Tracker.
 type Deps struct {
 	Clock    clockwork.Clock
-	Offsets  *meta.Offsets
+	Offsets  *metadata.Offsets
 	LogStart func() int64 // the minimum offset of the commit log
 	// Expires reports whether min offsets can rise while LogStart does not. Only Run calls it. It may be nil, as may the next two.
 	Expires func() bool

@@ -5,7 +5,7 @@
 package balance
 
 import (
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/diagnostics"
 )
 

@@ -15,14 +15,14 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/meta"
-	"rocketd/broker/pop"
+	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/stats"
 	"rocketd/broker/session"
-	"rocketd/broker/stats"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 const (
@@ -51,9 +51,9 @@ type Deps struct {
 	Clock      clockwork.Clock
 	BrokerName string
 	Store      func() *store.Store
-	Topics     *meta.Topics
-	Groups     *meta.Groups
-	Offsets    *meta.Offsets
+	Topics     *metadata.Topics
+	Groups     *metadata.Groups
+	Offsets    *metadata.Offsets
 	Consumers  *session.Consumers
 	Locks      *session.QueueLock
 	Stats      *stats.Stats

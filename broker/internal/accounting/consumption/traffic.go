@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/filter"
+	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"

@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/table"
 )
 
 var (
@@ -29,7 +29,7 @@ var (
 // discardRecord is the table of discards with its file.
 type discardRecord struct {
 	diagnostics.Discards
-	file    *table.Kept
+	file    *jsontable.Kept
 	log     zerolog.Logger
 	observe diagnostics.DiscardFunc
 }
@@ -41,10 +41,10 @@ type discardsFile struct {
 
 // KeepDiscards sets the file of the discards and a function that sees each one. Call it before Discard. load does not fail,
 // because no message depends on the file.
-func (r *Recorder) KeepDiscards(f *table.File, log zerolog.Logger, observe diagnostics.DiscardFunc) (load, save func() error) {
+func (r *Recorder) KeepDiscards(f *jsontable.File, log zerolog.Logger, observe diagnostics.DiscardFunc) (load, save func() error) {
 	d := &r.discards
 	f.Dispensable, d.log, d.observe = true, log, observe
-	d.file = table.Keep(f, func(text []byte) error {
+	d.file = jsontable.Keep(f, func(text []byte) error {
 		var content discardsFile
 		if err := fastjson.Unmarshal(text, &content); err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 )
 
 // maxEventKeys limits the topics and groups counted between two samples. Further ones add only to the Broker's total.

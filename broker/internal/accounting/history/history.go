@@ -15,7 +15,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/timeseries"
 )
 

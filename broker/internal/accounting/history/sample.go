@@ -5,7 +5,7 @@
 package history
 
 import (
-	"rocketd/broker/stats"
+	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/timeseries"
 )
 

@@ -23,14 +23,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker"
-	"rocketd/internal/storage/archive"
-	"rocketd/internal/storage/restore"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/vfs"
+	"rocketd/store/archive"
+	"rocketd/store/restore"
 )
 
 const (

@@ -18,10 +18,10 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/internal/storage/archive"
-	_ "rocketd/internal/storage/archive/zstd"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/plan"
+	"rocketd/store/archive"
+	_ "rocketd/store/archive/zstd"
 )
 
 const (

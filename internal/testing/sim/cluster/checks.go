@@ -11,14 +11,14 @@ import (
 	"slices"
 	"time"
 
-	"rocketd/broker/election"
-	"rocketd/broker/meta"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/raft/election"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // The kinds of violations.
@@ -217,7 +217,7 @@ func (c *cluster) checkOffline(h *host) error {
 		if f.Damage && damage == nil {
 			damage = errors.New(f.String())
 		}
-	}, meta.CheckTables)
+	}, metadata.CheckTables)
 	return errors.Join(damage, err, checkEpochs(h.disk))
 }
 

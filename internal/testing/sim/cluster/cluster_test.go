@@ -12,10 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/election"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/election"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/plan"
-	"rocketd/vfs"
 )
 
 func TestEveryKindOfFaultHasAnInjector(t *testing.T) {
@@ -26,7 +26,7 @@ func TestEveryKindOfFaultHasAnInjector(t *testing.T) {
 
 func TestServersStillLogTheEvents(t *testing.T) {
 	var sources []byte
-	for _, dir := range []string{"broker", "store", "internal/cluster/controller", "internal/storage/archive", "internal/cluster/raftnode"} {
+	for _, dir := range []string{"broker", "store", "namesrv/controller", "internal/raft"} {
 		require.NoError(t, filepath.WalkDir("../../../../"+dir, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err

@@ -8,10 +8,10 @@ import (
 	"path"
 	"slices"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/workload"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
 )
 
 func (h *host) describe(effect history.Effect, detail string) history.Fault {

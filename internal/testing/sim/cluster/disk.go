@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/sim/sched"
-	"rocketd/vfs"
 )
 
 const minFsync = 100 * time.Microsecond

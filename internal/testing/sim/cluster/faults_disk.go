@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/plan"
-	"rocketd/vfs"
 )
 
 // diskOpTimeout is how long a fault waits for the disk operation that it aims at.

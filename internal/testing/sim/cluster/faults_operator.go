@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/plan"
-	"rocketd/vfs"
 )
 
 const (

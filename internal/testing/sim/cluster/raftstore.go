@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"rocketd/internal/cluster/raftnode"
-	"rocketd/vfs"
+	"rocketd/internal/base/vfs"
+	"rocketd/internal/raft/raftnode"
 )
 
 type raftState struct {

@@ -17,10 +17,10 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/internal/storage/handover"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol/message"
-	"rocketd/vfs"
+	"rocketd/store/layout"
 )
 
 func (c *cluster) commitLogDir(h *host) string {
@@ -130,9 +130,9 @@ func readQueues(files *vfs.Mem, dir string, entries map[int64]string) error {
 		base, _ := strconv.ParseInt(child.Name, 10, 64)
 		data, readErr := vfs.ReadFile(files, name)
 		err = errors.Join(err, readErr)
-		for at := 0; at+handover.EntryBytes <= len(data); at += handover.EntryBytes {
-			if size := binary.BigEndian.Uint32(data[at+8:]); size > 0 && size != handover.BlankSize {
-				entries[int64(binary.BigEndian.Uint64(data[at:]))] = fmt.Sprint(dir, "@", (base+int64(at))/handover.EntryBytes)
+		for at := 0; at+layout.EntryBytes <= len(data); at += layout.EntryBytes {
+			if size := binary.BigEndian.Uint32(data[at+8:]); size > 0 && size != layout.BlankSize {
+				entries[int64(binary.BigEndian.Uint64(data[at:]))] = fmt.Sprint(dir, "@", (base+int64(at))/layout.EntryBytes)
 			}
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"errors"
 	"time"
 
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
-	"rocketd/vfs"
 )
 
 const (

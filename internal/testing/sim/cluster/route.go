@@ -9,7 +9,7 @@ import (
 
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/workload"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 // addRemote adds the hosts. They belong to no replica group, so the checker lets their faults lose no acknowledged
@@ -40,7 +40,7 @@ func (c *cluster) serveRoute(p *process) error {
 	c.await(maxDuration, func() bool { return c.clients != nil }) // the workload creates the topics, so that it knows their queues
 	c.mu.Unlock()
 	cfg := workload.Routes(addrs(c.nameServers), c.remote[0].addr(), c.credentials())[p.host.id-1]
-	r, err := route.New(cfg, route.Deps{Clock: clock, Log: p.log, Dial: p.net.Dial, ClientID: p.host.name})
+	r, err := replicator.New(cfg, replicator.Deps{Clock: clock, Log: p.log, Dial: p.net.Dial, ClientID: p.host.name})
 	if err != nil {
 		return err
 	}

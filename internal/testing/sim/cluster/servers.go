@@ -12,16 +12,16 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/broker"
-	"rocketd/broker/election"
-	"rocketd/broker/election/vote"
+	"rocketd/internal/auth/innerlink"
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/controller"
-	"rocketd/internal/storage/archive"
+	"rocketd/internal/raft/election"
+	"rocketd/internal/raft/election/vote"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/internal/testing/sim/workload"
-	"rocketd/link"
 	"rocketd/namesrv"
+	"rocketd/namesrv/controller"
 	"rocketd/remoting"
+	"rocketd/store/archive"
 )
 
 // clock is virtual, and shows the wall time of the calling process (package sched).
@@ -98,7 +98,7 @@ func (c *cluster) serveVoter(ctx context.Context, p *process, cfg *namesrv.Confi
 	if err != nil {
 		return err
 	}
-	links, err := link.New(cfg.InnerConfig, cfg.TLSConfig, remoting.Credentials{}, p.log)
+	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, remoting.Credentials{}, p.log)
 	if err != nil {
 		return err
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	tool "rocketd/admin"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol"
+	tool "rocketd/tools/mqadmin"
 )
 
 func mqadmin(l *load) {

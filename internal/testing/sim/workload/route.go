@@ -18,7 +18,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/route"
+	"rocketd/tools/replicator"
 )
 
 const (
@@ -30,10 +30,10 @@ const (
 )
 
 // Routes returns the route to the remote cluster, and the route back.
-func Routes(nameServers []string, remoteNameServer string, keys remoting.Credentials) (routes [2]route.Config) {
+func Routes(nameServers []string, remoteNameServer string, keys remoting.Credentials) (routes [2]replicator.Config) {
 	names, addrs := [2]string{"main", "remote"}, [2]string{strings.Join(nameServers, ";"), remoteNameServer}
 	for i := range routes {
-		cfg := route.DefaultConfig()
+		cfg := replicator.DefaultConfig()
 		cfg.From, cfg.FromNamesrvAddr, cfg.To, cfg.ToNamesrvAddr = names[i], addrs[i], names[1-i], addrs[1-i]
 		cfg.Topics, cfg.Groups, cfg.Start = routeWorkload, routeWorkload, "earliest"
 		cfg.FromAccessKey, cfg.FromSecretKey, cfg.ToAccessKey, cfg.ToSecretKey = keys.AccessKey, keys.SecretKey, keys.AccessKey, keys.SecretKey
@@ -143,8 +143,8 @@ func sendBackTwice(c *client, op history.Op, m *message.Message) bool {
 }
 
 // switchGroup does what rocketd route switch does, and reports whether it has succeeded.
-func (c *client) switchGroup(cfg route.Config) bool {
-	return c.runRouteTool(history.SwitchGroup, cfg, func(ctx context.Context, tool *route.Route) error {
+func (c *client) switchGroup(cfg replicator.Config) bool {
+	return c.runRouteTool(history.SwitchGroup, cfg, func(ctx context.Context, tool *replicator.Route) error {
 		_, err := tool.Switch(ctx, c.topic, switchTimeout)
 		return err
 	})
@@ -152,8 +152,8 @@ func (c *client) switchGroup(cfg route.Config) bool {
 
 // failOver reports whether the group can continue at the offsets that the route has set, as after the loss of its cluster. The
 // manual promises that if rocketd route status shows no error or warning.
-func (c *client) failOver(out, back route.Config) bool {
-	healthy := c.runRouteTool(history.FailOverGroup, out, func(ctx context.Context, tool *route.Route) error {
+func (c *client) failOver(out, back replicator.Config) bool {
+	healthy := c.runRouteTool(history.FailOverGroup, out, func(ctx context.Context, tool *replicator.Route) error {
 		status, err := tool.Status(ctx)
 		if err == nil && len(status.Errors)+len(status.Warnings) > 0 {
 			err = errors.New(strings.Join(slices.Concat(status.Errors, status.Warnings), "; "))
@@ -161,7 +161,7 @@ func (c *client) failOver(out, back route.Config) bool {
 		return err
 	})
 	if healthy {
-		c.runRouteTool(history.FollowGroup, back, func(ctx context.Context, tool *route.Route) error {
+		c.runRouteTool(history.FollowGroup, back, func(ctx context.Context, tool *replicator.Route) error {
 			_, err := tool.Follow(ctx, c.topic)
 			return err
 		})
@@ -169,9 +169,9 @@ func (c *client) failOver(out, back route.Config) bool {
 	return healthy
 }
 
-func (c *client) runRouteTool(kind history.Kind, cfg route.Config, command func(context.Context, *route.Route) error) bool {
+func (c *client) runRouteTool(kind history.Kind, cfg replicator.Config, command func(context.Context, *replicator.Route) error) bool {
 	end := c.begin(&history.Op{Kind: kind, Subject: c.topic, Value: "to " + cfg.To})
-	tool, err := route.New(cfg, route.Deps{Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Dial: c.env.Dial(c.name)})
+	tool, err := replicator.New(cfg, replicator.Deps{Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Dial: c.env.Dial(c.name)})
 	must(err)
 	defer tool.Close()
 	ctx, cancel := context.WithTimeout(c.ctx, 3*switchTimeout)

@@ -1,4 +1,0 @@
-#!/bin/sh
-# SPDX-License-Identifier: Apache-2.0
-# Starts Apache RocketMQ's benchmark Consumer in the background; shutdown.sh stops it. -h lists the options.
-sh "$(dirname "$(readlink -f "$0")")/../bin/tools.sh" org.apache.rocketmq.example.benchmark.Consumer "$@" &

@@ -1,5 +1,0 @@
-// SPDX-License-Identifier: Apache-2.0
-
-package archive_test
-
-import _ "rocketd/internal/storage/archive/zstd" // the stored objects of these tests are compressed

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// progress.go: a snapshot of all consumer offsets, for the lag metrics.
+
+package metadata
+
+import (
+	"maps"
+	"strings"
+)
+
+// Progress holds a group's offsets in one topic.
+type Progress struct {
+	Topic, Group string
+	Committed    map[int32]int64 // by queue id: the next offset to consume
+	Pulled       map[int32]int64 // by queue id: the next offset to pull; may be stale after a restart
+}
+
+// Progress returns the offsets of every group in every topic, without those of broadcast consumers and of light
+// queues, which are too many for metrics.
+func (o *Offsets) Progress() (all []Progress) {
+	for i := range o.shards {
+		all = o.shards[i].progress(all, o.inLightFile())
+	}
+	return all
+}
+
+func (s *offsetShard) progress(all []Progress, skipLight bool) []Progress {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	stored := *s.stored
+	if skipLight {
+		stored.light = nil
+	}
+	for key, queues := range s.withStartOffsets(&stored) {
+		if !strings.Contains(key.group, "@") && (!skipLight || !isLight(key.topic) && !isLight(key.group)) {
+			all = append(all, Progress{Topic: key.topic, Group: key.group, Committed: maps.Clone(queues), Pulled: s.pulled.queues(key)})
+		}
+	}
+	return all
+}

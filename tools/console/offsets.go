@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// offsets.go: resetting the offsets of a consumer group, and undoing a reset.
+
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+	"rocketd/remoting"
+	"rocketd/tools/adminclient"
+	"rocketd/tools/doctor"
+	"rocketd/tools/i18n"
+)
+
+func (rq *request) offsets() (*page, error) {
+	g, err := rq.findGroup(rq.form.Get("group"))
+	if err != nil {
+		return nil, err
+	}
+	topic, queues := field{Label: i18n.T("Topic"), Name: "topic"}, map[string]int32{}
+	for _, r := range g.Readings {
+		if topic.Options = append(topic.Options, option{r.Topic, r.Topic}); !message.IsRetryTopic(r.Topic) {
+			topic.Value = cmp.Or(topic.Value, r.Topic)
+		}
+		for _, p := range rq.cluster.Parts(r.Topic) {
+			queues[p.Broker.Name] = max(queues[p.Broker.Name], min(p.Queues, maxTopicQueues))
+		}
+	}
+	queue := field{Label: i18n.T("Queue"), Name: "queue", Options: []option{{"", i18n.T("all queues")}}}
+	for _, broker := range slices.Sorted(maps.Keys(queues)) {
+		for id := range queues[broker] {
+			queue.Options = append(queue.Options, plainOptions(queueName(protocol.MessageQueue{BrokerName: broker, QueueID: id}))...)
+		}
+	}
+	f := planForm("offsets", values("group", g.Name), topic, queue,
+		field{Label: i18n.T("Reset to"), Name: "to", Options: []option{
+			{"time", i18n.T("a time")}, {"offset", i18n.T("an offset")}, {"first", i18n.T("the earliest offset")}, {"end", i18n.T("the latest offset (skip all)")},
+		}},
+		rq.timeField(i18n.T("Time"), "time", rq.Clock.Now().Add(-time.Hour).Format("2006-01-02T15:04:05")),
+		field{Label: i18n.T("Offset"), Name: "offset", Type: "number", Hint: i18n.T("The next message that the group receives from the queue.")})
+	f.Grid, f.Cancel = true, groupLink(g.Name).Link
+	return &page{Nav: "groups", Title: i18n.T("Reset the offsets of {1}", g.Name), Lead: i18n.T("You see a preview before anything changes."), Sections: []section{{Form: f}}}, nil
+}
+
+// queueReset is the offset change in one queue.
+type queueReset struct {
+	mq       protocol.MessageQueue
+	from, to int64
+	oldest   int64 // the queue's minimum offset; earlier messages have expired
+	end      int64 // the queue's maximum offset, which the group's offset can exceed
+	pulled   int64 // the offset up to which connected consumers have pulled; 0 without consumers
+}
+
+// redelivered returns how many messages the reset delivers again, including those pulled but not yet committed.
+func (m queueReset) redelivered() int64 { return max(min(max(m.from, m.pulled), m.end)-m.to, 0) }
+
+func (m queueReset) skipped() int64 { return max(m.to-max(m.from, m.oldest), 0) }
+
+// brokerReset holds the offset changes on one Broker.
+type brokerReset struct {
+	broker     *doctor.Broker
+	online     int
+	serverSide bool
+	queues     []queueReset
+}
+
+// resetsServerSide reports whether the Broker can reset running consumers to an exact offset. A 4.x Broker only
+// forwards a timestamp to them, for all queues. The setting can change at any time, so it is not read from the
+// snapshot.
+func (rq *request) resetsServerSide(b *doctor.Broker) (bool, error) {
+	config, err := rq.ConfigAt(b.Addr, protocol.GetBrokerConfig)
+	return config["useServerSideResetOffset"] == "true", err
+}
+
+// resetRequest is a parsed reset form.
+type resetRequest struct {
+	group, topic string
+	timeMs       int64 // the time to reset to; 0 means that offsets holds each queue's target
+	toEnd        bool
+	queue        *protocol.MessageQueue // the only queue to reset; nil means all
+	offsets      map[protocol.MessageQueue]int64
+}
+
+func (rq *request) parseReset() (r resetRequest, err error) {
+	r = resetRequest{group: rq.form.Get("group"), topic: rq.form.Get("topic"), offsets: map[protocol.MessageQueue]int64{}}
+	if name := rq.form.Get("queue"); name != "" {
+		at := strings.LastIndex(name, "/")
+		id, err := strconv.ParseInt(name[at+1:], 10, 32)
+		if err != nil || at < 0 {
+			return r, errBadForm()
+		}
+		r.queue = &protocol.MessageQueue{Topic: r.topic, BrokerName: name[:at], QueueID: int32(id)}
+	}
+	switch rq.form.Get("to") {
+	case "offset":
+		if r.queue == nil {
+			err = invalid("queue", i18n.T("Select the queue to which the offset belongs."))
+		} else if r.offsets[*r.queue], err = strconv.ParseInt(strings.TrimSpace(rq.form.Get("offset")), 10, 64); err != nil {
+			err = invalid("offset", i18n.T("The offset must be a whole number."))
+		}
+	case "first":
+		r.timeMs = 1
+	case "end":
+		r.timeMs, r.toEnd = rq.Clock.Now().UnixMilli(), true
+	case "time":
+		if r.timeMs, err = rq.formTime("time"); err == nil && r.timeMs == 0 {
+			err = invalid("time", i18n.T("The time is missing."))
+		}
+	case "places":
+		for _, position := range rq.form["place"] {
+			mq, offset, bad := parsePosition(r.topic, position)
+			r.offsets[mq], err = offset, cmp.Or(err, bad)
+		}
+	default:
+		err = errBadForm()
+	}
+	return r, cmp.Or(err, rq.authorize(rq.viewer, remoting.OnGroup(r.group, protocol.Update), remoting.OnTopic(r.topic, protocol.Update)))
+}
+
+func (r resetRequest) errNoQueue() error {
+	return invalid("queue", i18n.T("{1} has no queue {2}.", r.topic, queueName(*r.queue)))
+}
+
+// groupProgress queries the group's offsets and its number of consumers.
+func (rq *request) groupProgress(b *doctor.Broker, r resetRequest) (offsets map[protocol.MessageQueue]protocol.ConsumeOffset, online int, err error) {
+	stats, err := rq.ConsumeStatsAt(b.Addr, r.group, r.topic)
+	if err != nil {
+		return nil, 0, err
+	}
+	consumers, err := rq.ConsumersAt(b.Addr, r.group)
+	switch {
+	case adminclient.CodeOf(err) == protocol.ConsumerNotOnline:
+		return stats.OffsetTable, 0, nil
+	case err != nil:
+		return nil, 0, err
+	case consumers.MessageModel == protocol.Broadcasting:
+		return nil, 0, reject(http.StatusConflict, i18n.T("Broadcasting consumers store their own offsets, so no preview is possible. Use mqadmin resetOffsetByTime."))
+	}
+	return stats.OffsetTable, len(consumers.ConnectionSet), nil
+}
+
+func (rq *request) planBrokerReset(b *doctor.Broker, r resetRequest) (s brokerReset, err error) {
+	offsets, online, err := rq.groupProgress(b, r)
+	if s = (brokerReset{broker: b, online: online}); err != nil {
+		return s, err
+	}
+	if s.serverSide, err = rq.resetsServerSide(b); err != nil {
+		return s, err
+	}
+	stats, err := rq.TopicStatsAt(b.Addr, r.topic)
+	if err != nil {
+		return s, err
+	}
+	if _, exists := offsets[*cmp.Or(r.queue, &protocol.MessageQueue{})]; r.queue != nil && !exists {
+		return s, r.errNoQueue()
+	}
+	for _, mq := range adminclient.SortQueues(offsets) {
+		q, end := stats.OffsetTable[mq], offsets[mq].BrokerOffset
+		to, named := r.offsets[mq]
+		switch {
+		case r.timeMs == 0 && !named, r.queue != nil && mq != *r.queue:
+			continue
+		case r.queue != nil && named && (to < q.MinOffset || to > end):
+			return s, invalid("offset", i18n.T("{1} must be a number from {2} to {3}.", i18n.T("Offset"), q.MinOffset, end))
+		// For a time after the last message, use the end of the queue; a 4.x Broker would return the last message.
+		case r.toEnd, q.LastUpdateTimestampMs > 0 && r.timeMs > q.LastUpdateTimestampMs:
+			to = end
+		case r.timeMs > 0:
+			if to, _, err = rq.Span(b.Addr, mq, r.timeMs, 0); err != nil {
+				return s, err
+			}
+		}
+		m := queueReset{mq: mq, from: offsets[mq].ConsumerOffset, to: min(max(to, q.MinOffset), end), oldest: q.MinOffset, end: end}
+		if online > 0 {
+			m.pulled = offsets[mq].PullOffset
+		}
+		if m.from != m.to {
+			s.queues = append(s.queues, m)
+		}
+	}
+	if len(s.queues) > 0 && online > 0 && !s.serverSide {
+		return s, reject(http.StatusConflict, i18n.T("{1} cannot set exact offsets while consumers run. Stop them first, or use mqadmin resetOffsetByTime.", b.Name))
+	}
+	return s, nil
+}
+
+func (rq *request) planOffsets() (*plan, error) {
+	r, err := rq.parseReset()
+	g, noGroup := rq.findGroup(r.group)
+	t, noTopic := rq.findTopic(r.topic)
+	if err = cmp.Or(err, noGroup, noTopic); err != nil {
+		return nil, err
+	}
+	parts := slices.DeleteFunc(slices.Clone(t.Parts), func(p doctor.Part) bool { return r.queue != nil && p.Broker.Name != r.queue.BrokerName })
+	if len(parts) == 0 && r.queue != nil {
+		return nil, r.errNoQueue()
+	}
+	p := &plan{back: groupLink(g.Name).Link}
+	table := section{Columns: []column{textColumn(i18n.T("Queue")), numberColumn(i18n.T("From")), numberColumn(i18n.T("To")), numberColumn(i18n.T("Redelivered")), numberColumn(i18n.T("Skipped"))}}
+	var resets []brokerReset
+	var redelivered, skipped, uncommitted int64
+	online := 0
+	for _, part := range parts {
+		if b := part.Broker; b.Err != nil || b.ID != adminclient.MasterID {
+			p.notice(doctor.Wrong, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", b.Name))
+			continue
+		}
+		s, err := rq.planBrokerReset(part.Broker, r)
+		if err != nil {
+			return nil, err
+		}
+		resets, online = append(resets, s), max(online, s.online)
+		for _, m := range s.queues {
+			redelivered, skipped = redelivered+m.redelivered(), skipped+m.skipped()
+			uncommitted += max(min(m.pulled, m.end)-max(m.from, m.to), 0)
+			table.add(text(queueName(m.mq)), text(m.from), text(m.to), text(m.redelivered()), text(m.skipped()))
+			p.commands = append(p.commands, rq.command("resetOffsetByTime", "-g", r.group, "-t", r.topic, "-s", "now", "-b", s.broker.Addr, "-q", decimal(m.mq.QueueID), "-o", decimal(m.to)))
+		}
+	}
+	if resets == nil {
+		return nil, reject(http.StatusBadGateway, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", parts[0].Broker.Name))
+	}
+	if len(table.Rows) == 0 {
+		return nil, reject(http.StatusConflict, i18n.T("The group is already at these offsets on all reachable Brokers."))
+	}
+	tolerance := (redelivered - uncommitted + skipped) / 10
+	if skipped == 0 { // a busy group advances while the user reads the preview
+		tolerance += int64(30 * g.Rate)
+	}
+	p.title = i18n.T("Reset {1} in {2}: {3} redelivered, {4} skipped", r.group, r.topic, redelivered, skipped)
+	p.Tiles = []tile{{i18n.T("Redelivered"), text(redelivered)}, {i18n.T("Skipped"), text(skipped)}, {i18n.T("Queues"), text(len(table.Rows))}, {i18n.T("Consumers"), text(online)}}
+	if rq.form.Get("to") == "time" {
+		p.Tiles = append(p.Tiles, tile{i18n.T("{1} ({2})", i18n.T("Time"), i18n.Zone(time.UnixMilli(r.timeMs))), text(time.UnixMilli(r.timeMs))})
+	}
+	if redelivered > 0 {
+		p.notice(doctor.Watch, i18n.T("Consumers will receive messages a second time. Consumers that deduplicate ignore them unless you clear their records first (once.Forget)."))
+	}
+	if skipped > 0 {
+		p.notice(doctor.Watch, i18n.T("The group will never receive the skipped messages unless you undo the reset."))
+	}
+	if uncommitted > 0 {
+		p.notice(doctor.Watch, i18n.T("The redelivered messages include {1} that consumers have pulled, and may have processed, but not committed. That number grows while they keep pulling.", uncommitted))
+	}
+	table.Lead = i18n.T("The counts include messages that the group's filter does not match. {1}",
+		i18n.T("If the offsets move by more than {1} before you confirm, you get a new preview.", tolerance))
+	p.add(table)
+	p.execute = func(rq *request, o *outcome) error {
+		if err := rq.recheckOffsets(resets, r, tolerance); err != nil {
+			return err
+		}
+		rq.resetOffsets(resets, r, o)
+		return nil
+	}
+	return p, nil
+}
+
+// recheckOffsets returns errOutdated if the group has moved too far since the preview. Otherwise it records the current
+// offsets, which an undo restores.
+func (rq *request) recheckOffsets(resets []brokerReset, r resetRequest, tolerance int64) error {
+	for at := range resets {
+		s := &resets[at]
+		offsets, online, err := rq.groupProgress(s.broker, r)
+		if err != nil {
+			return err
+		}
+		if s.serverSide, err = rq.resetsServerSide(s.broker); err != nil {
+			return err
+		}
+		for i, m := range s.queues {
+			now := offsets[m.mq].ConsumerOffset
+			tolerance -= max(now-m.from, m.from-now)
+			if passed := m.from < m.to && now > m.to; passed || tolerance < 0 || online > 0 && !s.serverSide {
+				return errOutdated
+			}
+			if s.queues[i].from = now; s.queues[i].skipped() > m.skipped() { // never skip more than the preview showed
+				return errOutdated
+			}
+		}
+	}
+	return nil
+}
+
+func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome) {
+	table := section{Columns: []column{textColumn(i18n.T("Queue")), numberColumn(i18n.T("From")), numberColumn(i18n.T("To")), textColumn(i18n.T("Result"))}}
+	undo := values("change", "offsets", "group", r.group, "topic", r.topic, "to", "places")
+	var record []string
+	for _, s := range resets {
+		for _, m := range s.queues {
+			var err error
+			if s.serverSide {
+				_, err = rq.CallBroker(s.broker.Addr, adminclient.Request(protocol.InvokeBrokerToResetOffset, protocol.ResetOffsetHeader{Topic: r.topic, Group: r.group, QueueID: &m.mq.QueueID, Offset: &m.to}))
+			} else {
+				err = rq.Commit(s.broker.Addr, r.group, r.topic, m.mq.QueueID, m.to)
+			}
+			result := cell{Text: err, Level: doctor.Wrong}
+			if err == nil {
+				result, record = text(i18n.T("reset")), append(record, fmt.Sprintf("%s from %d to %d", queueName(m.mq), m.from, m.to))
+			}
+			// Offer an undo even after an error: the reset may have been applied and only the response lost.
+			undo.Add("place", formatPosition(m.mq, m.from))
+			table.add(text(queueName(m.mq)), text(m.from), text(m.to), result)
+		}
+	}
+	o.result, o.failed, o.details = i18n.T("Queues reset: {1} of {2}.", len(record), len(table.Rows)), len(record) < len(table.Rows), strings.Join(record, ", ")
+	o.Actions = []cell{{Text: i18n.T("Undo…"), Plan: undo}}
+	o.add(table)
+}

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// collectgroups.go: the queries about consumer groups that build a snapshot.
+
+package doctor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"rocketd/protocol"
+	"rocketd/protocol/message"
+	"rocketd/tools/adminclient"
+)
+
+const maxTrackedGroups = 1000 // lag history and message ages are kept for this many groups, highest lag first
+
+func (l *collector) group(name string) *Group {
+	if l.groups[name] == nil {
+		l.groups[name] = &Group{Name: name, Behind: map[protocol.MessageQueue]*Queue{}}
+	}
+	return l.groups[name]
+}
+
+func (g *Group) reading(topic string) *Reading {
+	at, found := slices.BinarySearchFunc(g.Readings, topic, func(r *Reading, topic string) int { return cmp.Compare(r.Topic, topic) })
+	if !found {
+		g.Readings = slices.Insert(g.Readings, at, &Reading{Group: g, Topic: topic})
+	}
+	return g.Readings[at]
+}
+
+func (l *collector) addOffsets(b *Broker, name string, byTopic []protocol.ConsumeStats) {
+	if message.IsSystemGroup(name) || name == adminclient.SeenGroup {
+		return
+	}
+	g := l.group(name)
+	g.Brokers = append(g.Brokers, b)
+	for _, stats := range byTopic {
+		g.Rate += stats.ConsumeTPS
+		for mq, at := range stats.OffsetTable {
+			r := g.reading(mq.Topic)
+			l.committed[readingAt{r, b}] = true
+			mq.BrokerName, g.offsets, r.end = b.Name, g.offsets+at.ConsumerOffset, r.end+at.BrokerOffset
+			if lag := at.BrokerOffset - at.ConsumerOffset; lag > 0 {
+				g.Lag, r.Lag, g.Behind[mq] = g.Lag+lag, r.Lag+lag, &Queue{Offset: at.ConsumerOffset, Lag: lag, delivered: mayBeDelivered(b, at)}
+				g.Behind[mq].inflight = min(max(at.PullOffset-at.ConsumerOffset, 0), lag)
+				g.Behind[mq].pulled = g.Behind[mq].inflight
+			} else if lag < 0 && b.ID == adminclient.MasterID { // a slave may receive offsets before the messages
+				if g.Beyond == nil {
+					g.Beyond = map[protocol.MessageQueue]protocol.ConsumeOffset{}
+				}
+				g.Beyond[mq] = at
+			}
+		}
+	}
+}
+
+// mayBeDelivered reports whether a consumer may be working on a queue's next message. 4.x reports no pull offset.
+func mayBeDelivered(b *Broker, at protocol.ConsumeOffset) bool {
+	return at.PullOffset > at.ConsumerOffset || b.report == nil && strings.HasPrefix(b.Status["brokerVersionDesc"], "V4_")
+}
+
+// dropPhantomGroups removes groups that exist only as a side effect: a send to the POP retry topic %RETRY%GROUP_TOPIC
+// makes the Broker create a group GROUP_TOPIC.
+func (l *collector) dropPhantomGroups() {
+	for _, g := range l.groups {
+		for _, r := range g.Readings {
+			if name, retries := strings.CutPrefix(r.Topic, message.RetryPrefix); retries && l.groups[name] != nil && l.groups[name].Readings == nil {
+				delete(l.groups, name)
+			}
+		}
+	}
+}
+
+func (l *collector) queryGroups() {
+	l.dropPhantomGroups()
+	l.Groups = slices.Collect(maps.Values(l.groups))
+	adminclient.Each(l.Groups, func(_ int, g *Group) {
+		slices.SortFunc(g.Brokers, func(a, b *Broker) int { return cmp.Compare(a.Name, b.Name) })
+		// With consumers online, an offset beyond the queue's end is a harmless race, or the next pull corrects it.
+		if l.findConsumers(g); g.Online != nil {
+			g.Beyond = nil
+		}
+		if g.Broadcasts() {
+			g.dropLag()
+		}
+		g.mergeProgress()
+		g.addUnlisted()
+		l.findDeadLetters(g)
+		l.findUnorderedFIFO(g)
+	})
+	l.findUncommitted()
+	slices.SortFunc(l.Groups, func(a, b *Group) int { return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name)) })
+	for rank, g := range l.Groups {
+		old := cmp.Or(l.prev.groups[g.Name], &Group{})
+		g.reported, g.advancing = old.reported, old.Name != "" && g.offsets > old.offsets
+		for mq, q := range g.Behind {
+			switch was := old.Behind[mq]; {
+			case was == nil:
+			case was.Offset != q.Offset:
+				q.moved = true
+			case old.Online != nil && g.Online != nil:
+				q.Unmoved, q.moved = was.Unmoved+l.At.Sub(l.prev.At), was.moved
+			}
+		}
+		if rank < maxTrackedGroups {
+			if g.Curve = old.Curve; len(g.Silent) == 0 {
+				g.Curve = g.Curve.with(l.At, g.Lag)
+			}
+		}
+	}
+	adminclient.Each(l.Groups[:min(len(l.Groups), maxTrackedGroups)], func(_ int, g *Group) {
+		l.findAges(g)
+	})
+	adminclient.Each(l.Groups, func(_ int, g *Group) {
+		g.applyProgress()
+		l.findOldLiteTopics(g)
+	})
+	l.findBlockages()
+	l.findMismatches()
+	l.sumFailures()
+	slices.SortStableFunc(l.Groups, func(a, b *Group) int { return cmp.Compare(len(b.Silent), len(a.Silent)) })
+	for _, g := range l.Groups {
+		for _, r := range g.Readings {
+			if t := l.topics[r.Topic]; t != nil {
+				t.Readers = append(t.Readers, r)
+			}
+		}
+	}
+	for _, t := range l.Topics {
+		slices.SortStableFunc(t.Readers, func(a, b *Reading) int { return cmp.Compare(b.Lag, a.Lag) })
+	}
+}
+
+// dropLag clears the lag of a broadcasting group, for which Java Brokers keep reporting stale offsets.
+func (g *Group) dropLag() {
+	g.Lag, g.Behind = 0, nil
+	for _, r := range g.Readings {
+		r.Lag = 0
+	}
+}
+
+// findConsumers finds a group's online consumers. It tries each Broker, as consumers may not connect to all.
+func (l *collector) findConsumers(g *Group) {
+	g.Unasked = true
+	for _, b := range g.Brokers {
+		online, err := l.ConsumersAt(b.Addr, g.Name)
+		if err == nil {
+			g.Online, g.Unasked, g.Via = online, false, b
+			for topic := range online.SubscriptionTable {
+				g.reading(topic)
+			}
+			return
+		}
+		if adminclient.CodeOf(err) == protocol.ConsumerNotOnline {
+			g.Unasked = false
+		}
+	}
+}
+
+func (l *collector) findDeadLetters(g *Group) {
+	for _, p := range l.Parts(message.DLQTopic(g.Name)) {
+		if d, err := l.DeadLettersAt(p.Broker.Holder, g.Name); err == nil {
+			g.Dead = append(g.Dead, d)
+		} else if !slices.Contains(g.Silent, p.Broker.Name) {
+			g.Silent = append(g.Silent, p.Broker.Name)
+		}
+	}
+}
+
+func (l *collector) findAges(g *Group) {
+	ages := map[[2]string]map[int32]time.Duration{}
+	g.agesRead = true
+	for mq, q := range g.Behind {
+		part := [2]string{mq.BrokerName, mq.Topic}
+		if _, known := ages[part]; !known {
+			var err error
+			ages[part], err = l.AgesAt(l.serving[mq.BrokerName].Addr, g.Name, mq.Topic)
+			g.agesRead = g.agesRead && err == nil
+		}
+		q.Oldest = ages[part][mq.QueueID]
+	}
+}
+
+// clientIDs returns the sorted client IDs of the group's consumers.
+func (g *Group) clientIDs() (ids []string) {
+	for i := range g.Consumers() {
+		ids = append(ids, g.Online.ConnectionSet[i].ClientID)
+	}
+	slices.Sort(ids)
+	return ids
+}

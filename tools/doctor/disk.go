@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// disk.go: a Broker's disk usage, and the forecast of when the disk will be full.
+
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"rocketd/tools/adminclient"
+	"rocketd/tools/i18n"
+)
+
+const (
+	diskForecastHorizon = 6 * time.Hour
+	trendWindow         = 10 * time.Minute // minimum observation time for a trend
+)
+
+// Disk is the usage of the disk that holds a Broker's commit log. Above DeletesFrom percent the Broker deletes
+// unexpired messages; above RefusesFrom percent it rejects sends.
+type Disk struct {
+	Level                             Level
+	Percent, DeletesFrom, RefusesFrom int
+	FreeBytes                         int64
+	// FullIn is the estimated time until the Broker rejects sends, at the last hour's growth; 0 if usage is not
+	// growing.
+	FullIn time.Duration
+}
+
+// Disk derives the disk usage from the Broker's runtime info.
+func (b *Broker) Disk() Disk {
+	// Use the default ratios for 4.x Brokers, which lack these configuration keys.
+	limit := func(key string, fallback int) int { n, _ := strconv.Atoi(b.Config[key]); return cmp.Or(n, fallback) }
+	total, free, _ := strings.Cut(b.Status["commitLogDirCapacity"], ", ")
+	d := Disk{
+		Percent: int(math.Round(100 * adminclient.FirstRate(b.Status["commitLogDiskRatio"]))), FreeBytes: parseBytes(free),
+		DeletesFrom: limit("diskSpaceCleanForciblyRatio", 85), RefusesFrom: limit("diskSpaceWarningLevelRatio", 90),
+	}
+	if len(b.freeBytes) > 0 {
+		last := b.freeBytes[len(b.freeBytes)-1]
+		first := b.freeBytes.since(time.Unix(last.Second, 0).Add(-time.Hour))[0]
+		room := d.FreeBytes - parseBytes(total)/100*int64(100-d.RefusesFrom)
+		if span := time.Duration(last.Second-first.Second) * time.Second; span >= trendWindow && first.Value > last.Value && room > 0 {
+			const year = 365 * 24 * time.Hour
+			d.FullIn = time.Duration(min(float64(span)*float64(room)/float64(first.Value-last.Value), float64(year)))
+		}
+	}
+	switch {
+	case d.Percent > d.RefusesFrom:
+		d.Level = Wrong
+	case d.Percent > d.DeletesFrom-b.diskMargin, d.FullIn > 0 && d.FullIn < diskForecastHorizon:
+		d.Level = Watch
+	}
+	return d
+}
+
+// parseBytes parses a runtime info value such as "Free : 1.5 GiB."
+func parseBytes(text string) int64 {
+	var name, unit string
+	var n float64
+	if _, err := fmt.Sscanf(text, "%s : %f %s", &name, &n, &unit); err != nil {
+		return 0
+	}
+	return int64(math.Ldexp(n, 10*strings.IndexByte("BKMGTPE", unit[0])))
+}
+
+func diskFull(_ *Snapshot, b *Broker) *Finding {
+	d := b.Disk()
+	what := i18n.T("disk {1} % full", d.Percent)
+	switch {
+	case d.Level == Fine:
+		return nil
+	case d.Level == Wrong:
+		what = i18n.T("disk {1} % full: sends are rejected", d.Percent)
+	case d.FullIn > 0:
+		what = i18n.T("disk {1} %, full in about {2}", d.Percent, d.FullIn)
+	}
+	remedy := i18n.T("Free disk space, lower fileReservedTime (now {1} h), or disable writes to this Broker.", b.Config["fileReservedTime"])
+	if d.Percent > d.DeletesFrom { // fileReservedTime no longer decides what is deleted
+		remedy = i18n.T("Free disk space, or disable writes to this Broker.")
+	}
+	return &Finding{
+		detail: b.Addr, Level: d.Level, What: what, Command: i18n.Command("deleteExpiredCommitLog", "-b", b.Addr),
+		Evidence: i18n.T("{1} has {2} free. Above {3} % it deletes messages before they expire; above {4} % it rejects sends.", b.Addr, i18n.Bytes(d.FreeBytes), d.DeletesFrom, d.RefusesFrom),
+		WayOut:   remedy,
+	}
+}
