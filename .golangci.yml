@@ -67,7 +67,7 @@ linters:
       - path: _test\.go
         linters: [errcheck, unparam]   # a test checks what it is about; a constant argument often documents the case
       # Files that are older than these linters, and were not changed for their sake. Do not add to these lists.
-      - {linters: [nilerr], path: '^(broker/internal/delay/timer_enqueue|broker/internal/ha/master|broker/internal/popservice/ordered)\.go'}
+      - {linters: [nilerr], path: '^(broker/internal/delay/timer_enqueue|broker/internal/ha/master|broker/internal/pop/ordered)\.go'}
       - {linters: [nilerr], path: '^(broker/internal/longpoll/longpoll|broker/internal/pop/ordersfree|broker/internal/transaction/check)\.go'}
       - {linters: [nilerr], path: '^(conformance/target/installation|store/(dispatch|queuelist|retention|unsupported))\.go'}
       - {linters: [testifylint], path: '^(broker/(admin_config_trust_test|replication_chunks_test|send_test|sendprops_test|trimprops_test))\.go'}

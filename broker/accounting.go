@@ -9,8 +9,8 @@ import (
 
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/accounting/consumption"
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
-	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -49,7 +49,7 @@ func (b *Broker) recordPull(c *remoting.Call, h *protocol.PullHeader, batch pull
 }
 
 // recordBroadcastPull records a broadcasting consumer's offset, and reports the messages that it skips.
-func (b *Broker) recordBroadcastPull(c *remoting.Call, by session.Broadcaster, h *protocol.PullHeader, code int32, batch pulledBatch) {
+func (b *Broker) recordBroadcastPull(c *remoting.Call, by clients.Broadcaster, h *protocol.PullHeader, code int32, batch pulledBatch) {
 	skipped, jumped, first := b.positions.Pulled(by, h, code, batch.NextOffset)
 	why := accounting.AfterPredecessor
 	if first && b.positions.StartsAtQueried(c.PeerID(), h) {

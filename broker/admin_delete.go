@@ -14,8 +14,8 @@ import (
 	"strings"
 	"sync"
 
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/registrar"
-	"rocketd/broker/internal/retrytopics"
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/rpc"
@@ -28,7 +28,7 @@ import (
 // deleter deletes topics and consumer groups, with their POP retry topics, from the metadata.
 type deleter struct {
 	cleaner     *queueCleaner
-	retryTopics func() *retrytopics.Index // created on first use, when the store is open
+	retryTopics func() *pop.RetryTopics // created on first use, when the store is open
 
 	topics    *metadata.Topics
 	groups    *metadata.Groups
@@ -45,7 +45,7 @@ type deleter struct {
 
 func (b *Broker) newDeleter(cleaner *queueCleaner) *deleter {
 	return &deleter{
-		cleaner: cleaner, retryTopics: sync.OnceValue(func() *retrytopics.Index { return retrytopics.New(b.topics, b.store) }),
+		cleaner: cleaner, retryTopics: sync.OnceValue(func() *pop.RetryTopics { return pop.NewRetryTopics(b.topics, b.store) }),
 		topics: b.topics, groups: b.groups, offsets: b.offsets, modes: b.modes, static: b.static, stats: b.stats, registrar: b.registrar,
 		config: b.Config, isSystemTopic: b.isSystemTopic, putError: b.putError,
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/internal/accounting"
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/offsetreset"
-	"rocketd/broker/session"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -42,7 +42,7 @@ type offsetAdmin struct {
 	positions  *offsetreset.Tracker
 	lite       *lite.Service
 	parked     *longpoll.Table
-	consumers  *session.Consumers
+	consumers  *clients.Consumers
 	accounting *accounting.Service
 }
 

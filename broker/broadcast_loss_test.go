@@ -10,10 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
+	"rocketd/store/layout"
 )
 
 // Broadcast consumers store their own offsets. If consumed messages are lost and new ones reuse their offsets, the
@@ -122,10 +122,10 @@ func TestARestoredSlaveIsNoLongerMarkedOnceItFollowsItsMaster(t *testing.T) {
 		p := newVirtualPair(t)
 		root := p.slave.cfg.Load().StorePathRootDir
 		require.NoError(t, p.slave.stop())
-		require.NoError(t, restoremark.Set(p.slaveDisk, root))
-		require.NoError(t, restoremark.Clear(p.slaveDisk, root))
+		require.NoError(t, layout.BeginRestore(p.slaveDisk, root))
+		require.NoError(t, layout.FinishRestore(p.slaveDisk, root))
 		p.runSlave()
-		testkit.Eventually(t, func() bool { return !restoremark.IsRestored(p.slaveDisk, root) }, "a later election is no restore")
+		testkit.Eventually(t, func() bool { return !layout.IsRestored(p.slaveDisk, root) }, "a later election is no restore")
 	})
 }
 
@@ -134,13 +134,13 @@ func TestABroadcastConsumerIsRewoundAfterARestore(t *testing.T) {
 		p := newLoneMaster(t, syncFlushing)
 		root := p.master.cfg.Load().StorePathRootDir
 		require.NoError(t, p.master.stop())
-		require.NoError(t, restoremark.Set(p.masterDisk, root))
-		require.NoError(t, restoremark.Clear(p.masterDisk, root))
+		require.NoError(t, layout.BeginRestore(p.masterDisk, root))
+		require.NoError(t, layout.FinishRestore(p.masterDisk, root))
 		for range 2 { // the consumer may return only after a restart
 			p.master = p.run(p.masterDisk, syncFlushing)
 			p.send("T", 3)
 			require.NoError(t, p.master.stop())
-			require.False(t, restoremark.IsRestored(p.masterDisk, root))
+			require.False(t, layout.IsRestored(p.masterDisk, root))
 		}
 		p.master = p.run(p.masterDisk, syncFlushing)
 		resp := joinBroadcast(t, p.master, "c").call(protocol.PullMessage, pullFields("T", 3, ""), "")

@@ -34,7 +34,7 @@ import (
 	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/monitor"
 	"rocketd/broker/internal/offsetreset"
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/registrar"
 	"rocketd/broker/internal/replication"
@@ -133,7 +133,7 @@ type Broker struct {
 	levels      delayLevels
 	timer       *delay.Timer // nil if timerWheelEnable=false
 
-	pops         *popservice.Service
+	pops         *pop.Service
 	lite         *lite.Service
 	transactions *transaction.Service
 	dedup        *dedup.Service

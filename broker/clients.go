@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"context"
 
-	"rocketd/broker/internal/clientadmin"
 	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/offsetreset"
 	"rocketd/internal/filter"
@@ -80,8 +79,8 @@ func (b *Broker) newClients() *clients.Manager {
 	})
 }
 
-func (b *Broker) newClientAdmin() *clientadmin.Service {
-	return &clientadmin.Service{
+func (b *Broker) newClientAdmin() *clients.Admin {
+	return &clients.Admin{
 		BrokerName: b.cfg.Load().BrokerName, Addr: b.serveAddr, BroadcastSuffix: offsetreset.BroadcastSuffix, Clock: b.clock, Log: b.log,
 		Producers: b.clients.Producers, Consumers: b.clients.Consumers, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Record: func(phyOffset int64) ([]byte, error) { return b.store.VerifiedRecord(phyOffset) }, ReadError: b.readError,

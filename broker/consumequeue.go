@@ -11,8 +11,7 @@ import (
 	"context"
 	"fmt"
 
-	"rocketd/broker/internal/clientadmin"
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/filter"
 	"rocketd/internal/model/failure"
@@ -31,7 +30,7 @@ const (
 // queueViewer serves QUERY_CONSUME_QUEUE.
 type queueViewer struct {
 	store     func() *store.Store
-	consumers *session.Consumers
+	consumers *clients.Consumers
 	filters   *metadata.Filters
 }
 
@@ -78,7 +77,7 @@ func (v *queueViewer) groupFilter(group, topic string, body *protocol.ConsumeQue
 	if !ok {
 		return nil, nil
 	}
-	printable := clientadmin.PrintableSubscription(sub)
+	printable := clients.PrintableSubscription(sub)
 	f, _ := v.filters.Get(group, topic)
 	text, err := fastjson.MarshalPretty(f)
 	body.SubscriptionData, body.FilterData = &printable, string(text)

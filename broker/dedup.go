@@ -15,7 +15,6 @@ import (
 	"rocketd/broker/internal/cluster"
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/internal/groupcommit"
-	"rocketd/broker/repeat"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -45,8 +44,8 @@ func (c *RepeatSettings) validateDedup() error {
 	switch {
 	case c.DuplicateWindowSeconds < 0 || c.DuplicateWindowSeconds > dedup.MaxWindowSeconds:
 		return fmt.Errorf("duplicateWindowSeconds=%d: must be between 0 and %d", c.DuplicateWindowSeconds, dedup.MaxWindowSeconds)
-	case c.DuplicateMaxKeys < repeat.LeastKeys || c.DuplicateMaxKeys > maxWindowKeys:
-		return fmt.Errorf("duplicateMaxKeys=%d: must be between %d and %d", c.DuplicateMaxKeys, repeat.LeastKeys, maxWindowKeys)
+	case c.DuplicateMaxKeys < dedup.LeastKeys || c.DuplicateMaxKeys > maxWindowKeys:
+		return fmt.Errorf("duplicateMaxKeys=%d: must be between %d and %d", c.DuplicateMaxKeys, dedup.LeastKeys, maxWindowKeys)
 	case c.DuplicateAskTimeoutMs < 0 || int64(c.DuplicateAskTimeoutMs) > cluster.Timeout.Milliseconds():
 		return fmt.Errorf("duplicateAskTimeoutMs=%d: must be between 0 and %d", c.DuplicateAskTimeoutMs, cluster.Timeout.Milliseconds())
 	}
@@ -101,7 +100,7 @@ func (b *Broker) duplicateResult(c *remoting.Call, s *pendingSend) (*protocol.Se
 		result.QueueOffset = s.receipts[0].QueueOffset
 	} else {
 		holder := cmp.Or(s.dedup.RemoteHolder(), s.cfg.BrokerName)
-		_, result.QueueID = repeat.Target(first)
+		_, result.QueueID = dedup.Target(first)
 		result.QueueOffset, result.RecallHandle = first.QueueOffset, recallHandle(holder, first, s.uniqKey)
 	}
 	return b.whenDurable(c, s, b.store.Marks().Appended, result) // the originals may not be durable yet

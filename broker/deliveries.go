@@ -7,7 +7,7 @@ package broker
 import (
 	"context"
 
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
@@ -20,7 +20,7 @@ import (
 type deliveries struct {
 	countedStore
 	topics  *metadata.Topics
-	pops    *popservice.Service
+	pops    *pop.Service
 	forward func(m *message.Message) error // sends a message to another master; nil if this Broker can store it
 
 	masterIsRocketd, follows func() bool

@@ -13,7 +13,6 @@ import (
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/pop"
-	"rocketd/broker/internal/popservice"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
@@ -33,7 +32,7 @@ func (b *Broker) openDrain() {
 			Lag: func(group string) int64 { return b.lite.Lag(group).Messages },
 		},
 		BroadcastSuffix: offsetreset.BroadcastSuffix, BroadcastOffsets: b.positions.BroadcastOffsets,
-		Inflight: func(q pop.Queue) int64 { return b.pops.Outstanding(q).Inflight }, OriginalTopic: popservice.OriginalTopic,
+		Inflight: func(q pop.Queue) int64 { return b.pops.Outstanding(q).Inflight }, OriginalTopic: pop.OriginalTopic,
 		ReserveHours: func(topic string) int64 { return b.archivePolicy(topic).ReserveHours }, ArchiveKnown: b.archive.Known,
 		IsSystemTopic: b.isSystemTopic, SendsInProgress: b.lanes.send.Busy, FailingMs: b.registrar.FailingMs,
 	})

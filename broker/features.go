@@ -16,9 +16,9 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/unfinished"
 	"rocketd/internal/model/deletion"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol/message"
 	"rocketd/store"
+	"rocketd/store/layout"
 )
 
 const (
@@ -151,7 +151,7 @@ func (b *Broker) orderedPopFeature() replication.Feature {
 // restoreFeature replicates an elected master's rewinds after a restore, which the feature "rewinds" saves.
 func (b *Broker) restoreFeature(cfg *Config) replication.Feature {
 	// A restored slave gets the lost messages, or their rewinds, from its master.
-	forgetRestore := sync.OnceFunc(func() { restoremark.ForgetRestore(b.deps.FS, cfg.StorePathRootDir) })
+	forgetRestore := sync.OnceFunc(func() { layout.ForgetRestore(b.deps.FS, cfg.StorePathRootDir) })
 	follow := func(snapshot []byte, shiftMs int64) error {
 		if b.replication.AcceptsWrites() { // a static master gets the leases of its acting master
 			return nil

@@ -9,7 +9,7 @@ import (
 
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/accounting/history"
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
 	"rocketd/protocol/message"
 )
@@ -17,7 +17,7 @@ import (
 func (b *Broker) newHistory(clock clockwork.Clock) *history.Recorder {
 	return history.New(history.Deps{
 		Clock: clock, Increases: b.stats.EachIncrease, Positions: b.monitor.EachPosition, Consumers: b.monitor.DescribeConsumers,
-		IsMaster: b.replication.AcceptsWrites, OriginalTopic: popservice.OriginalTopic,
+		IsMaster: b.replication.AcceptsWrites, OriginalTopic: pop.OriginalTopic,
 		DiskUsed: func() (float64, error) {
 			usage, err := b.store.DiskUsage(b.monitor.CommitLogDir)
 			return usage.UsedRatio(), err

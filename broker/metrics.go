@@ -13,7 +13,6 @@ import (
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/monitor"
 	"rocketd/broker/internal/pop"
-	"rocketd/broker/internal/popservice"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/replication"
 	"rocketd/remoting"
@@ -46,7 +45,7 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 			"consumer_manager": l.consumer, "heartbeat": l.heartbeat, "transaction": l.endTransaction, "admin": l.admin, "reply": l.reply,
 		},
 
-		Addr: b.serveAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: popservice.OriginalTopic, ExtFilter: extFilter,
+		Addr: b.serveAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic, ExtFilter: extFilter,
 		PendingPuts: b.replication.Pending.Len, ParkedRequests: b.parked.Len, CheckReady: b.CheckReady,
 		LocalMinOffset: func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
 		Popped:         func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
@@ -54,7 +53,7 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 	})
 	m.Add(b.replication.Collect, &replication.Metrics)
 	m.Add(b.limits.Collect, &ratelimit.Metrics)
-	m.Add(b.pops.Collect, &popservice.Metrics)
+	m.Add(b.pops.Collect, &pop.Metrics)
 	m.Add(b.lite.Collect, &lite.Metrics)
 	m.Add(b.accounting.Diagnosis.CollectDiscards, &diagnosis.DiscardMetrics)
 	m.Add(b.dedup.Collect, &dedup.Metrics)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/internal/base/run"
 	"rocketd/store/metadata"
 )
@@ -23,7 +23,7 @@ type offsetExpiry struct {
 	clock     clockwork.Clock
 	topics    *metadata.Topics
 	offsets   *metadata.Offsets
-	consumers *session.Consumers
+	consumers *clients.Consumers
 
 	keptWithoutTopic, isMissingLightQueue func(topic string) bool
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/model/publish"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -41,7 +41,7 @@ func assignmentNeeds(body *protocol.AssignmentRequest) []protocol.Need {
 func poppedNeeds(c *remoting.Call, to []protocol.Need) ([]protocol.Need, error) {
 	group, _ := c.Request().Field("consumerGroup")
 	topic, _ := c.Request().Field("topic")
-	return append(to, consumerNeeds(group, popservice.OriginalTopic(topic, group))...), nil
+	return append(to, consumerNeeds(group, pop.OriginalTopic(topic, group))...), nil
 }
 
 func ackNeeds(body *protocol.BatchAckBody) (needs []protocol.Need) {
@@ -181,7 +181,7 @@ func (n *messageNeeds) storedMessage(field string, oneOf protocol.Actions, parse
 		topic := destinationTopic(m)
 		if c.Request().Code == protocol.ConsumerSendMsgBack { // the message may come from the group's POP retry topic
 			group, _ := c.Request().Field("group")
-			topic = popservice.OriginalTopic(topic, group)
+			topic = pop.OriginalTopic(topic, group)
 		}
 		return append(to, remoting.OnTopic(topic, oneOf)), nil
 	}

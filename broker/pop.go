@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// pop.go: the Broker's side of POP consumption: configuration, and the wiring of broker/internal/popservice, which
+// pop.go: the Broker's side of POP consumption: configuration, and the wiring of broker/internal/pop, which
 // validates and serves the requests.
 
 package broker
 
 import (
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/filter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -61,20 +61,20 @@ func defaultPopSettings() PopSettings {
 	}
 }
 
-func (c *Config) popConfig() popservice.Config {
-	return popservice.Config{
+func (c *Config) popConfig() pop.Config {
+	return pop.Config{
 		BrokerIP1: c.BrokerIP1, BrokerPermission: c.BrokerPermission, LightQueues: c.LightQueuesEnabled(),
-		MaxPollTime: maxSuspend, TimerMaxDelaySec: c.TimerMaxDelaySec, Settings: popservice.Settings(c.PopSettings),
+		MaxPollTime: maxSuspend, TimerMaxDelaySec: c.TimerMaxDelaySec, Settings: pop.Settings(c.PopSettings),
 	}
 }
 
-func (b *Broker) newPops(cfg *Config) *popservice.Service {
+func (b *Broker) newPops(cfg *Config) *pop.Service {
 	orders := b.tableFile("consumerOrderInfo.json")
 	orders.Holds = b.flushBeforeProgress
-	return popservice.New(popservice.Deps{
+	return pop.New(pop.Deps{
 		SlavesMayAct: b.cfg.Load().EnableSlaveActingMaster,
 
-		Config:     func() popservice.Config { return b.cfg.Load().popConfig() },
+		Config:     func() pop.Config { return b.cfg.Load().popConfig() },
 		BrokerName: cfg.BrokerName, StoreHost: b.storeHost, OrdersFile: orders, BufferFile: b.tableFile("popsAtSlave.json"),
 		ReviveTopic: message.ReviveTopicPrefix + cfg.BrokerClusterName, ReviveQueues: cfg.ReviveQueueNum,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Parked: b.parked, Stats: b.stats,
@@ -87,7 +87,7 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 			return b.lite.ChangeInvisibleTime(h)
 		},
 		Filter: b.popFilter, Guard: b.popGuard, PutError: b.putError, Accounting: b.accounting,
-		MatchArrival: func(f popservice.Filter) func(store.Arrival) bool {
+		MatchArrival: func(f pop.Filter) func(store.Arrival) bool {
 			return messageFilter{tags: f.Tags, record: f.Record, wakes: f.Wakes}.arrival(b.store)
 		},
 
@@ -107,9 +107,9 @@ func (b *Broker) newPops(cfg *Config) *popservice.Service {
 }
 
 // popFilter returns the message filter of a pop, and registers the group as a subscriber even without a heartbeat.
-func (b *Broker) popFilter(h *protocol.PopHeader) (popservice.Filter, error) {
+func (b *Broker) popFilter(h *protocol.PopHeader) (pop.Filter, error) {
 	sub := &subscribeAll
-	var match popservice.Filter
+	var match pop.Filter
 	switch {
 	case h.Expression == "" || h.Expression == protocol.SubscribeAll && filter.IsTag(h.ExpressionType):
 	case filter.IsTag(h.ExpressionType):

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
@@ -320,9 +320,9 @@ func TestPopStartOffsetOfANewGroup(t *testing.T) {
 // duringNextPopRead runs f while the next pop has locked a queue and reads its first message.
 func duringNextPopRead(b *Broker, f func()) {
 	usual, once := b.pops.Filter, sync.OnceFunc(f)
-	b.pops.Filter = func(*protocol.PopHeader) (popservice.Filter, error) {
+	b.pops.Filter = func(*protocol.PopHeader) (pop.Filter, error) {
 		b.pops.Filter = usual
-		return popservice.Filter{Record: func([]byte) bool { once(); return true }}, nil
+		return pop.Filter{Record: func([]byte) bool { once(); return true }}, nil
 	}
 }
 

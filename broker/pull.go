@@ -19,9 +19,9 @@ import (
 	"math"
 	"time"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/subscriptions"
-	"rocketd/broker/session"
 	"rocketd/internal/clientrelay"
 	"rocketd/internal/filter"
 	"rocketd/internal/model/failure"
@@ -281,7 +281,7 @@ func pullCode(status store.GetStatus, offset int64) int32 {
 
 // redirectOffset returns the response code that moves the client to another offset, or Success: after a reset or a loss
 // of messages, or when a broadcasting client has switched between Proxy and Broker.
-func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client session.Broadcaster, result *protocol.PullResult) int32 {
+func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client clients.Broadcaster, result *protocol.PullResult) int32 {
 	offset, code := b.positions.TakeReset(c.PeerID(), h)
 	if code != protocol.Success {
 		result.MinOffset, result.MaxOffset, _ = b.store.QueueRange(h.Topic, h.QueueID)

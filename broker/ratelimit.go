@@ -11,7 +11,6 @@ import (
 
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/internal/model/diagnostics"
-	"rocketd/limit"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -42,7 +41,7 @@ func defaultLimitSettings() LimitSettings {
 }
 
 func (s *LimitSettings) validateLimits() error {
-	return errors.Join(limit.Check("sendLimits", s.SendLimits), limit.Check("consumeLimits", s.ConsumeLimits), limit.Check("queryLimits", s.QueryLimits))
+	return errors.Join(ratelimit.CheckRules("sendLimits", s.SendLimits), ratelimit.CheckRules("consumeLimits", s.ConsumeLimits), ratelimit.CheckRules("queryLimits", s.QueryLimits))
 }
 
 func (b *Broker) newLimits(cfg *Config) *ratelimit.Limits {

@@ -9,7 +9,7 @@ import (
 
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/offsetreset"
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/deletion"
 	"rocketd/remoting"
@@ -84,7 +84,7 @@ func (q *queueCleaner) removeOffsets(c *remoting.Call, group string, topics []st
 	// A tombstone keeps the group's in-flight POP messages and its start offsets from reaching a new group of that name.
 	if len(topics) > 0 || q.store().HasQueues(offsetreset.StartTopic) {
 		marks := q.store().Marks()
-		err = q.topics.Remove(popservice.GroupTombstone(group), q.tombstonesFrom(), marks.Appended)
+		err = q.topics.Remove(pop.GroupTombstone(group), q.tombstonesFrom(), marks.Appended)
 	}
 	q.replication.Features().Forget(deletion.Target{Name: group, IsGroup: true}) // first, so that no ack commits again
 	q.offsets.DeleteGroup(group)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -173,7 +173,7 @@ func TestAPromotedSlaveDoesNotReviveOldPops(t *testing.T) {
 		p.mustCall(protocol.SendMessage, sendFields("T", ""), "old")
 		require.Equal(t, []string{"old"}, p.popped(p.master))
 		p.until("the message is redelivered", func() bool { return len(p.master.records(again)) == 1 })
-		p.clock.Advance(popservice.MaxReviveLag + time.Minute)
+		p.clock.Advance(pop.MaxReviveLag + time.Minute)
 		start := p.clock.Now()
 		p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
 		p.awaitCaughtUp()
@@ -213,7 +213,7 @@ func TestASecondCrashDoesNotSkipTheFirstPopCheckpoint(t *testing.T) {
 		saved, err := vfs.ReadFile(p.masterDisk, "/store/config/consumerOffset.json")
 		require.NoError(t, err)
 		require.Contains(t, string(saved), message.ReviveGroup, "saved before the first request")
-		p.clock.Advance(popservice.MaxReviveLag + time.Minute)
+		p.clock.Advance(pop.MaxReviveLag + time.Minute)
 		p.mustCall(protocol.SendMessage, sendFields("T", ""), "new")
 		reviveInterval = time.Second
 		crash()

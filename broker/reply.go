@@ -15,7 +15,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
@@ -68,7 +68,7 @@ func (b *Broker) pushReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	if !ok {
 		return protocol.Errorf(protocol.SystemError, "reply message properties[%s] is null", message.PropReplyToClient)
 	}
-	var client session.Client
+	var client clients.Client
 	registered := func() (found bool) {
 		client, found = b.clients.Producers.Find(clientID)
 		return found

@@ -147,7 +147,7 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.PullMessage, l.pull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.LitePullMessage, l.litePull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
 
-	// The handlers are in ratelimit.go, pop.go, internal/popservice.
+	// The handlers are in ratelimit.go, pop.go and internal/pop.
 	remoting.Handle(m, protocol.PopMessage, l.pop, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.throttledPop)), remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.PeekMessage, l.pop, forThisBroker(b, b.pops.Peek), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.Notification, l.pop, forThisBroker(b, b.notify), remoting.LongPolls(), remoting.Needs(protocol.Sub))

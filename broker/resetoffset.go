@@ -14,7 +14,7 @@ import (
 	"context"
 	"math"
 
-	"rocketd/broker/internal/clientadmin"
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/longpoll"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
@@ -125,7 +125,7 @@ func (a *offsetAdmin) resetOnClients(c *remoting.Call, h *protocol.ResetOffsetHe
 		return nil, err
 	}
 	for _, client := range group.Channels() {
-		if err := clientadmin.SupportsReset(client); err != nil {
+		if err := clients.SupportsReset(client); err != nil {
 			return nil, err
 		}
 	}

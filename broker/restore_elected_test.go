@@ -16,9 +16,9 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/store/layout"
 )
 
 // restore stops the group, and starts it again with the master's store on the first host and new elections.
@@ -31,11 +31,11 @@ func (g *syncGroup) restore() {
 	}
 	master.stop()
 	backup := master.dir
-	require.NoError(g.t, restoremark.Set(vfs.OS, backup))
+	require.NoError(g.t, layout.BeginRestore(vfs.OS, backup))
 	for _, name := range []string{"election", "brokerIdentity"} {
 		require.NoError(g.t, vfs.RemoveAll(vfs.OS, filepath.Join(backup, name)))
 	}
-	require.NoError(g.t, restoremark.Clear(vfs.OS, backup))
+	require.NoError(g.t, layout.FinishRestore(vfs.OS, backup))
 	for _, m := range g.members {
 		m.dir = g.t.TempDir()
 	}
@@ -106,8 +106,8 @@ func TestARestoredMasterThatCannotSaveItsRewindsAcceptsNoMessage(t *testing.T) {
 		g, disk := newMachines(t), vfs.NewMem()
 		first := g.members[0]
 		first.disk = disk
-		require.NoError(t, restoremark.Set(disk, first.dir))
-		require.NoError(t, restoremark.Clear(disk, first.dir))
+		require.NoError(t, layout.BeginRestore(disk, first.dir))
+		require.NoError(t, layout.FinishRestore(disk, first.dir))
 		disk.SetFault(func(op vfs.Op) error {
 			if op.Changes() && strings.Contains(op.Name, "rewinds.json") {
 				return syscall.EIO
@@ -124,6 +124,6 @@ func TestARestoredMasterThatCannotSaveItsRewindsAcceptsNoMessage(t *testing.T) {
 		}
 		disk.SetFault(nil)
 		require.Equal(t, first, g.master("<one>"))
-		require.False(t, restoremark.IsRestored(disk, first.dir))
+		require.False(t, layout.IsRestored(disk, first.dir))
 	})
 }

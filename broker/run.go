@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/stats"
 	"rocketd/internal/base/run"
@@ -68,7 +68,7 @@ func (b *Broker) Run(ctx context.Context) (err error) {
 	}
 	b.lifecycle.opened.Store(true)
 	server := b.newServer()
-	b.monitor.Register(server, popservice.BufferScans())
+	b.monitor.Register(server, pop.BufferScans())
 	defer b.monitor.Unregister()
 
 	g := run.NewGroup(ctx)

@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/dedup"
-	"rocketd/broker/repeat"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
@@ -341,7 +340,7 @@ func TestInvalidWindowsAreRejected(t *testing.T) {
 
 func TestAFullWindowGetsShorter(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		f := newDedupFixture(t, func(c *Config) { c.DuplicateMaxKeys = repeat.LeastKeys })
+		f := newDedupFixture(t, func(c *Config) { c.DuplicateMaxKeys = dedup.LeastKeys })
 		keys := make([]string, 2000)
 		for round := range 10 {
 			for i := range keys {

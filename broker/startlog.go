@@ -6,7 +6,7 @@ package broker
 
 import (
 	"rocketd/broker/internal/offsetreset"
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol/message"
 )
 
@@ -30,7 +30,7 @@ func (l startLog) Message(phyOffset int64) (*message.Message, error) {
 }
 
 func (l startLog) DeletedAt(group, topic string) int64 {
-	ofGroup, _ := l.b.topics.Tombstone(popservice.GroupTombstone(group))
+	ofGroup, _ := l.b.topics.Tombstone(pop.GroupTombstone(group))
 	ofTopic, _ := l.b.topics.Tombstone(topic)
 	return max(ofGroup, ofTopic)
 }

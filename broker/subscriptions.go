@@ -6,7 +6,7 @@
 package broker
 
 import (
-	"rocketd/broker/internal/popservice"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/subscriptions"
 	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
@@ -75,7 +75,7 @@ func (b *Broker) readForPull(peer uint64, h *protocol.PullHeader, holds bool, su
 }
 
 // popGuard returns the guard of a pop, or nil if it needs none.
-func (b *Broker) popGuard(peer uint64, h *protocol.PopHeader, first, peek bool) (popservice.Guard, error) {
+func (b *Broker) popGuard(peer uint64, h *protocol.PopHeader, first, peek bool) (pop.Guard, error) {
 	holds := b.groupHolds(h.ConsumerGroup)
 	if peek && !holds {
 		return nil, nil // a peek skips nothing

@@ -21,10 +21,10 @@ import (
 	"rocketd/internal/auth"
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/filter"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/layout"
 	"rocketd/store/metadata"
 )
 
@@ -160,7 +160,7 @@ func (b *Broker) repairOffsets() error {
 	writable := b.replication.AcceptsWrites()
 	promoted := writable && b.offsets.EndFollowing()
 	root := b.cfg.Load().StorePathRootDir
-	restored := writable && restoremark.IsRestored(b.deps.FS, root)
+	restored := writable && layout.IsRestored(b.deps.FS, root)
 	// With slave reads or an acting master, clients may hold offsets from a slave even if this store is empty.
 	if cfg := b.cfg.Load(); writable && !cfg.SlaveReadEnable && !cfg.EnableSlaveActingMaster {
 		b.positions.SetStoreEmpty(b.store.Marks().Appended == 0)
@@ -206,7 +206,7 @@ func (b *Broker) repairOffsets() error {
 	} else if err != nil {
 		b.log.Error().Err(err).Msg("failed to save the consumer offsets and delay offsets after correcting them to match the queues; retrying")
 	} else if restored {
-		restoremark.ForgetRestore(b.deps.FS, root)
+		layout.ForgetRestore(b.deps.FS, root)
 	}
 	return err
 }

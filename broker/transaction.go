@@ -17,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/internal/checkback"
 	"rocketd/broker/internal/transaction"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
@@ -53,8 +52,8 @@ func defaultTransactionSettings() TransactionSettings {
 	}
 }
 
-func (b *Broker) newCheckSender() *checkback.Sender {
-	return checkback.New(checkback.Deps{
+func (b *Broker) newCheckSender() *transaction.CheckSender {
+	return transaction.NewCheckSender(transaction.CheckSenderDeps{
 		BrokerName: b.cfg.Load().BrokerName, Producers: b.clients.Producers, Guard: b.Guard, Limits: b.transactionLimits,
 		Recorder: &b.accounting.Diagnosis.Transactions, Clock: b.clock, Log: b.log,
 	})

@@ -19,7 +19,6 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/queuemap"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/store/layout"
 )
 
@@ -163,7 +162,7 @@ func checkConverted(fsys vfs.FS, root string, paths []unconvertedPath) error {
 
 // checkFeatures returns an error for what no conversion handles: an incomplete restore, and unsupported data.
 func checkFeatures(fsys vfs.FS, cfg *Config) error {
-	if err := restoremark.Check(fsys, cfg.StorePathRootDir); err != nil {
+	if err := layout.CheckRestore(fsys, cfg.StorePathRootDir); err != nil {
 		return err
 	}
 	for _, f := range unsupportedPaths {

@@ -18,10 +18,10 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/store"
 	"rocketd/store/archive"
+	"rocketd/store/layout"
 	"rocketd/store/metadata"
 	"rocketd/store/restore"
 )
@@ -105,7 +105,7 @@ func TestACrashLeavesARestoreEmptyRejectedOrComplete(t *testing.T) {
 			}
 			s, err := store.Open(n.cfg.Config, store.Deps{FS: n.disk.Clone(), Clock: n.clock})
 			if err != nil {
-				require.ErrorIs(t, err, restoremark.ErrIncomplete)
+				require.ErrorIs(t, err, layout.ErrIncompleteRestore)
 				rejected++
 				continue
 			}
@@ -116,7 +116,7 @@ func TestACrashLeavesARestoreEmptyRejectedOrComplete(t *testing.T) {
 			n.stop()
 		}
 		require.Positive(t, rejected)
-		require.NoError(t, restoremark.Check(n.disk, n.cfg.StorePathRootDir), "a finished restore survives a power loss")
+		require.NoError(t, layout.CheckRestore(n.disk, n.cfg.StorePathRootDir), "a finished restore survives a power loss")
 	})
 }
 

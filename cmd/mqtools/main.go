@@ -19,7 +19,7 @@ import (
 	"rocketd/cmd/mqtools/bench"
 	"rocketd/cmd/mqtools/benchmark"
 	"rocketd/internal/base/settings"
-	"rocketd/internal/tools/toolkeys"
+	"rocketd/tools/adminclient"
 )
 
 // program is the equivalent of a Java example class. run returns nil or a one-sentence error.
@@ -82,7 +82,7 @@ func run(args []string, out io.Writer) error {
 			"With TOOLS_RUNTIME=java it runs the Java class, of any name, instead of its Go equivalent.\n\nClasses:\n  %s\n", usage, strings.Join(classes(), "\n  "))
 		return err
 	}
-	found, err := toolkeys.Read(os.Getenv)
+	found, err := adminclient.ReadCredentials(os.Getenv)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%v: requests are not signed.\n", err)
 	}

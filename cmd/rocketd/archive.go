@@ -18,9 +18,9 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
 	"rocketd/store/archive"
+	"rocketd/store/layout"
 	"rocketd/store/restore"
 )
 
@@ -199,7 +199,7 @@ func archiveTakeoverCommand(file *string) *cobra.Command {
 				return fmt.Errorf("%s has no store: check storePathRootDir, or run rocketd archive restore", root)
 			}
 			related, err := a.BelongsTo(vfs.OS, root)
-			if err = cmp.Or(restoremark.Check(vfs.OS, root), err, requireOwnerIfRoot(root)); err != nil {
+			if err = cmp.Or(layout.CheckRestore(vfs.OS, root), err, requireOwnerIfRoot(root)); err != nil {
 				return err
 			}
 			if !related && !force {

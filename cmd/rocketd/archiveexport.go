@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"rocketd/internal/tools/jsonl"
 	"rocketd/store/archive"
+	"rocketd/tools/adminclient"
 )
 
 func archiveExportCommand(file *string) *cobra.Command {
@@ -71,7 +71,7 @@ func (a brokerArchive) export(cmd *cobra.Command, s archive.Selection) error {
 	unreadable, err := a.Export(cmd.Context(), s, show, func(record []byte) error {
 		messages++
 		show(read, objects)
-		return jsonl.WriteRecord(out, record, a.cfg.BrokerName)
+		return adminclient.WriteRecordJSONL(out, record, a.cfg.BrokerName)
 	})
 	for _, failure := range unreadable {
 		fmt.Fprintln(progress.to, "Not recovered:", failure)

@@ -40,7 +40,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		return out.String()
 	}
 	for pending := []*cobra.Command{rootCommand()}; len(pending) > 0; pending = append(pending[1:], pending[0].Commands()...) {
-		if line := strings.Fields(pending[0].CommandPath())[1:]; !pending[0].DisableFlagParsing { // package admin has its own parser and tests
+		if line := strings.Fields(pending[0].CommandPath())[1:]; !pending[0].DisableFlagParsing { // package mqadmin has its own parser and tests
 			require.Regexp(t, "[Uu]sage:", helpOf(append(line, "-h")...), line)
 			require.Equal(t, helpOf(append(line, "-h")...), helpOf(append(line, "--help")...), line)
 		}

@@ -23,9 +23,9 @@ import (
 	"rocketd/internal/base/certs"
 	"rocketd/internal/base/run"
 	"rocketd/internal/monitoring/web"
-	"rocketd/internal/tools/toolkeys"
 	"rocketd/proxy"
 	"rocketd/remoting"
+	"rocketd/tools/adminclient"
 )
 
 // proxyFlagAliases maps the options of Apache RocketMQ's Proxy that pflag cannot parse, such as -pc, to rocketd's
@@ -134,7 +134,7 @@ func (o *options) serveCluster(args []string) (err error) {
 	return p.run(func(ctx context.Context) error {
 		g := run.NewGroup(ctx)
 		brokers := proxy.NewCluster(func() []string { return nameServers }, tlsConfig.TLSClient(p.log), p.log)
-		accounts, err := brokers.Secure(&cfg.AccessConfig, func() (remoting.Credentials, error) { return toolkeys.Read(os.Getenv) })
+		accounts, err := brokers.Secure(&cfg.AccessConfig, func() (remoting.Credentials, error) { return adminclient.ReadCredentials(os.Getenv) })
 		if err != nil {
 			return fmt.Errorf("rmq-proxy.json: %w", err)
 		}

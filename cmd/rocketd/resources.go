@@ -17,7 +17,6 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
-	"rocketd/internal/cluster/inneruser"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/store"
@@ -140,7 +139,7 @@ func (b *declaringBroker) applyWithRetries(ctx context.Context) error {
 }
 
 func (b *declaringBroker) apply(ctx context.Context) error {
-	peer := inneruser.NewSelf()
+	peer := auth.NewSelfPeer()
 	own := resources.Broker{Cluster: b.Config().BrokerClusterName, Name: b.Name(), Call: func(req *protocol.Command) (*protocol.Command, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err

@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/store"
 	"rocketd/store/archive"
+	"rocketd/store/layout"
 	"rocketd/store/metadata"
 	"rocketd/store/restore"
 )
@@ -98,7 +98,7 @@ func copyStore(backup, root string, sharesArchive bool, progress *progressLine) 
 			return err
 		}
 	}
-	if err := restoremark.Set(vfs.OS, root); err != nil {
+	if err := layout.BeginRestore(vfs.OS, root); err != nil {
 		return err
 	}
 	err = copyTree(backup, root, outdatedFiles, progress)
@@ -106,9 +106,9 @@ func copyStore(backup, root string, sharesArchive bool, progress *progressLine) 
 		err = archive.MarkAsCopy(vfs.OS, root)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; %s: %w", err, root, restoremark.ErrIncomplete)
+		return fmt.Errorf("%w; %s: %w", err, root, layout.ErrIncompleteRestore)
 	}
-	return restoremark.Clear(vfs.OS, root)
+	return layout.FinishRestore(vfs.OS, root)
 }
 
 // copyTree durably copies a file or a directory, except for some of its entries. It follows symbolic links.

@@ -113,7 +113,7 @@ func TestS12SecretsAreNeverExposed(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), key.Mode().Perm())
 }
 
-// A rejection does not reveal whether a user exists. Package access tests that the timing does not reveal it either.
+// A rejection does not reveal whether a user exists. Package auth tests that the timing does not reveal it either.
 func TestS14UserNamesCannotBeEnumerated(t *testing.T) {
 	c := start(t, target.Options{Broker: withACL(), Proxy: map[string]any{}})
 	admin.mustCall(t, c.Broker, protocol.AuthCreateUser, "username=mistaken", `{"password":"another"}`)

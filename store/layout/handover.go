@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package layout is what the store and the conversion of RocksDB data (package convert) share, without making it a
-// part of the store's public API. See docs/format/rocksdb.md.
+// Package layout defines the files of a store directory that the store shares with the offline tools that write them.
+//
+// handover.go: what the conversion of RocksDB data (package convert) needs. See docs/format/rocksdb.md.
 package layout
 
 import (

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package metadata holds the Broker's metadata: topics, consumer groups, request modes, consumer offsets, delay offsets and
-// filters. Package table persists them as JSON files.
+// filters. Package jsontable persists them as JSON files.
 //
 // topics.go: topics.json, the Broker's topics and the tombstones of deleted ones. Java: TopicConfigManager.
 package metadata

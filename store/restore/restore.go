@@ -22,11 +22,11 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/attribute"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
 	"rocketd/store/archive"
+	"rocketd/store/layout"
 )
 
 // ErrUnreadable means that Report.Unreadable has stopped a restore.
@@ -63,11 +63,11 @@ func FromArchive(ctx context.Context, c *archive.Contents, o Options) (r Report,
 	if err := CheckEmpty(fsys, o.Config); err != nil {
 		return r, err
 	}
-	var m metadata
+	var m archivedTables
 	if err := m.decode(c); err != nil {
 		return r, err
 	}
-	if err := restoremark.Set(fsys, root); err != nil {
+	if err := layout.BeginRestore(fsys, root); err != nil {
 		return r, err
 	}
 	var queues []archive.QueueSummary
@@ -86,9 +86,9 @@ func FromArchive(ctx context.Context, c *archive.Contents, o Options) (r Report,
 		err = c.Attach(fsys, root)
 	}
 	if err != nil {
-		return r, fmt.Errorf("%w; %s: %w", err, root, restoremark.ErrIncomplete)
+		return r, fmt.Errorf("%w; %s: %w", err, root, layout.ErrIncompleteRestore)
 	}
-	return r, restoremark.Clear(fsys, root)
+	return r, layout.FinishRestore(fsys, root)
 }
 
 // CheckEmpty fails if a restore would mix its files with those of another store.
@@ -100,9 +100,9 @@ func CheckEmpty(fsys vfs.FS, cfg store.Config) error {
 			return err
 		}
 		for _, f := range files {
-			allowed := f.Name == "lost+found" || f.Name == restoremark.Name || archive.MayPrecedeRestore(f.Name)
+			allowed := f.Name == "lost+found" || f.Name == layout.RestoringFile || archive.MayPrecedeRestore(f.Name)
 			if !allowed && !slices.Contains(logPaths, path.Join(dir, f.Name)) {
-				remedy := cmp.Or(restoremark.Check(fsys, cfg.StorePathRootDir), errors.New("stop the Broker and move its store away"))
+				remedy := cmp.Or(layout.CheckRestore(fsys, cfg.StorePathRootDir), errors.New("stop the Broker and move its store away"))
 				return fmt.Errorf("%s is not empty, but has %s: %w", dir, f.Name, remedy)
 			}
 		}
@@ -110,13 +110,13 @@ func CheckEmpty(fsys vfs.FS, cfg store.Config) error {
 	return nil
 }
 
-type metadata struct {
+type archivedTables struct {
 	topicsFile
 	offsetsFile
 	ends offsetTable
 }
 
-func (m *metadata) decode(c *archive.Contents) error {
+func (m *archivedTables) decode(c *archive.Contents) error {
 	m.Topics, m.Offsets, m.ends = map[string]*protocol.TopicConfig{}, offsetTable{}, offsetTable{}
 	for kind, into := range map[string]any{kindTopics: &m.topicsFile, kindOffsets: &m.offsetsFile, kindQueues: &m.ends} {
 		if data, ok := c.Metadata[kind]; ok {
@@ -130,7 +130,7 @@ func (m *metadata) decode(c *archive.Contents) error {
 }
 
 // addQueues raises the ends of the queues to their archived messages, and creates the topics that have no configuration.
-func (m *metadata) addQueues(queues []archive.QueueSummary) (topics []Topic) {
+func (m *archivedTables) addQueues(queues []archive.QueueSummary) (topics []Topic) {
 	byName := map[string]Topic{}
 	for _, q := range queues {
 		t := byName[q.Topic]
@@ -159,7 +159,7 @@ func (m *metadata) addQueues(queues []archive.QueueSummary) (topics []Topic) {
 }
 
 // limitOffsets keeps the offsets within their queues, and returns the number of groups.
-func (m *metadata) limitOffsets() int {
+func (m *archivedTables) limitOffsets() int {
 	groups := map[string]bool{}
 	for key, offsets := range m.Offsets {
 		topic, reader, _ := strings.Cut(key, "@")
@@ -172,7 +172,7 @@ func (m *metadata) limitOffsets() int {
 	return len(groups)
 }
 
-func (m *metadata) write(fsys vfs.FS, dir string, saved map[string][]byte) error {
+func (m *archivedTables) write(fsys vfs.FS, dir string, saved map[string][]byte) error {
 	files := map[string][]byte{kindGroups: []byte(`{"subscriptionGroupTable":{}}`)}
 	maps.Copy(files, saved)
 	err := errors.Join(encodeAll(files, map[string]any{kindTopics: m.topicsFile, kindOffsets: m.offsetsFile}), vfs.MkdirAllSync(fsys, dir))

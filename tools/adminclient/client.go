@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package adminclient is the admin client: the requests that mqadmin, the console and the doctor send to a cluster. They share
+// Package adminclient has the requests that mqadmin, the console and the doctor send to a cluster. They share
 // it so that they report the same numbers. It uses the remoting protocol, so it also works with Apache RocketMQ
 // servers. Java: DefaultMQAdminExtImpl, MQClientAPIImpl.
 package adminclient

@@ -13,7 +13,6 @@ import (
 
 	"rocketd/internal/auth"
 	"rocketd/internal/auth/acl"
-	"rocketd/internal/cluster/inneruser"
 	"rocketd/protocol"
 	"rocketd/tools/adminclient"
 	"rocketd/tools/doctor"
@@ -83,7 +82,7 @@ func (rq *request) checkUserChange(name string, versions []acl.Account, update *
 			return err
 		}
 	}
-	if guard != nil && inneruser.LocksOut(guard.Inner, name, update) {
+	if guard != nil && auth.LocksOutInnerUser(guard.Inner, name, update) {
 		return reject(http.StatusConflict, i18n.T("The servers authenticate to each other with this account. Change innerClientAuthenticationCredentials first."))
 	}
 	return nil

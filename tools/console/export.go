@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/internal/tools/jsonl"
 	"rocketd/tools/adminclient"
 	"rocketd/tools/i18n"
 )
@@ -66,7 +65,7 @@ func (e *export) add(m *adminclient.Message) {
 		return
 	}
 	body, compressed := e.wholeBody(m)
-	_ = jsonl.Write(&e.file, m, body, compressed)
+	_ = adminclient.WriteJSONL(&e.file, m, body, compressed)
 }
 
 // addCSV adds a row. Its last cell says whether the body's cell differs from the body, because it is cut or escaped.

@@ -5,13 +5,13 @@
 package mqadmin
 
 import (
-	"rocketd/internal/tools/toolkeys"
 	"rocketd/remoting"
+	"rocketd/tools/adminclient"
 )
 
 // signer returns a signer for the credentials in the environment or tools.yml, or nil if there are none.
 func (t *tool) signer() remoting.Signer {
-	keys, err := toolkeys.Read(t.Env)
+	keys, err := adminclient.ReadCredentials(t.Env)
 	if err != nil {
 		t.printError(err.Error() + ": requests are not signed")
 	}

@@ -17,9 +17,9 @@ import (
 	"rocketd/broker/internal/accounting/consumption"
 	"rocketd/broker/internal/accounting/diagnosis"
 	"rocketd/broker/internal/accounting/history"
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
-	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -36,8 +36,8 @@ type Sources struct {
 	Topics     *metadata.Topics
 	Groups     *metadata.Groups
 	Offsets    *metadata.Offsets
-	Consumers  *session.Consumers
-	Locks      *session.QueueLock
+	Consumers  *clients.Consumers
+	Locks      *clients.QueueLock
 	Stats      *stats.Stats
 
 	Role      Role
@@ -149,7 +149,7 @@ func (s *Service) Sample() {
 }
 
 // ConsumerLeft records that a member has left its group: cleanly if it unregistered.
-func (s *Service) ConsumerLeft(group string, c session.Client, cleanly bool) {
+func (s *Service) ConsumerLeft(group string, c clients.Client, cleanly bool) {
 	s.consumption.Left(group, c, cleanly)
 }
 

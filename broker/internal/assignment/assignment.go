@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -40,7 +40,7 @@ type Service struct {
 
 	Topics    *metadata.Topics
 	Modes     *metadata.RequestModes
-	Consumers *session.Consumers
+	Consumers *clients.Consumers
 
 	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group
 	// RemoteQueues returns the queues that a topic has on other Brokers, from a cache.

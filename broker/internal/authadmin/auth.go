@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package authadmin holds a Broker's users, ACLs and guard (package access), and serves the admin requests that manage them.
+// Package authadmin holds a Broker's users, ACLs and guard (package auth), and serves the admin requests that manage them.
 //
 // auth.go: the Service and its initial users.
 package authadmin

@@ -17,7 +17,6 @@ import (
 	"strings"
 
 	"rocketd/internal/auth"
-	"rocketd/internal/cluster/inneruser"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -47,7 +46,7 @@ func (s *Service) checkSuperTarget(c *remoting.Call, name string) error {
 // protectInternalUser rejects a change after which the internal credentials would no longer be those of a Super user.
 // update is nil for a deletion.
 func (s *Service) protectInternalUser(name string, update *protocol.UserInfo) error {
-	if inneruser.LocksOut(s.Guard.Inner, name, update) {
+	if auth.LocksOutInnerUser(s.Guard.Inner, name, update) {
 		return protocol.Errorf(protocol.NoPermission, "the servers authenticate to each other as %s, so this user must remain an enabled Super user with the password "+
 			"in innerClientAuthenticationCredentials; change that key first (docs/acl.md, Rotate the internal credentials)", name)
 	}
@@ -61,7 +60,7 @@ func (s *Service) CheckUserDelete(c *remoting.Call, h *protocol.UserHeader) erro
 
 // sentBySuperUser reports whether the sender is a Super user. With authentication disabled, every sender is.
 func (s *Service) sentBySuperUser(c *remoting.Call) bool {
-	return s.Enforcer() == nil || inneruser.IsSelf(c.Peer()) || s.Guard.SignedBySuper(c.Request())
+	return s.Enforcer() == nil || auth.IsSelfPeer(c.Peer()) || s.Guard.SignedBySuper(c.Request())
 }
 
 // requestUser parses the user in the request body and gives it the name from the request header.
@@ -117,7 +116,7 @@ func (s *Service) warnOfOutdatedAdmin(name string) {
 		return
 	}
 	keys := remoting.Credentials{AccessKey: name, SecretKey: configured[0].Password}
-	if stored, exists := s.Accounts.User(name); !exists || inneruser.LocksOut(keys.Signer(), name, &stored) {
+	if stored, exists := s.Accounts.User(name); !exists || auth.LocksOutInnerUser(keys.Signer(), name, &stored) {
 		s.Log.Warn().Str("user", name).Msg("this user no longer matches initAuthenticationUser, whose password a NameServer with " +
 			"namesrvAuthenticationEnabled still accepts; change that key too, and restart the NameServers or standalone")
 	}
@@ -145,7 +144,7 @@ func (s *Service) maySeePasswords(req *protocol.Command) bool {
 
 // maskPasswords hides the users' passwords unless the sender may see them.
 func (s *Service) maskPasswords(c *remoting.Call, users ...protocol.UserInfo) []protocol.UserInfo {
-	if !inneruser.IsSelf(c.Peer()) && !s.maySeePasswords(c.Request()) {
+	if !auth.IsSelfPeer(c.Peer()) && !s.maySeePasswords(c.Request()) {
 		for i := range users {
 			users[i].Password = protocol.HiddenPassword
 		}

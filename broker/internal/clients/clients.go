@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package clients manages a Broker's client sessions: heartbeats, group membership, rebalance notifications and queue
-// locks. Package session has the underlying tables.
+// Package clients manages a Broker's client sessions: the producers and consumers of each group, their subscriptions,
+// rebalance notifications and queue locks. All state is in memory and is rebuilt from the clients' heartbeats.
 //
 // clients.go: session expiry, UNREGISTER_CLIENT(35), GET_CONSUMER_LIST_BY_GROUP(38), NOTIFY_CONSUMER_IDS_CHANGED(40).
 // Java: ClientManageProcessor, ConsumerManageProcessor, ClientHousekeepingService.
@@ -16,7 +16,6 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/session"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/ttlcache"
 	"rocketd/internal/model/diagnostics"
@@ -65,7 +64,7 @@ type Deps struct {
 	OnProducerLeft  func(c *remoting.Call)
 	OnScan          func()
 	// called after a consumer has left a group, cleanly if it unregistered; c is empty after a heartbeat timeout
-	OnConsumerLeft func(group string, c session.Client, cleanly bool)
+	OnConsumerLeft func(group string, c Client, cleanly bool)
 }
 
 // Subscriptions has the subscription of each member, where Consumers has one per group; see subscriptions.Table.
@@ -80,24 +79,24 @@ type Subscriptions interface {
 // Manager owns the state of all connected clients. It is safe for concurrent use.
 type Manager struct {
 	Deps
-	Producers  *session.Producers
-	Consumers  *session.Consumers
-	Locks      *session.QueueLock
-	Rejections session.Hourly // rate-limits the log lines about rejected consumers
+	Producers  *Producers
+	Consumers  *Consumers
+	Locks      *QueueLock
+	Rejections Hourly // rate-limits the log lines about rejected consumers
 
-	heartbeats  *session.Heartbeats
-	notify      *session.Notify
+	heartbeats  *Heartbeats
+	notify      *Notify
 	deniedSince *ttlcache.Cache[lockWaiter, time.Time]
 }
 
 // New returns a Manager without clients.
 func New(deps Deps) *Manager {
-	consumers := session.NewConsumers()
+	consumers := NewConsumers()
 	return &Manager{
-		Deps: deps, Producers: session.NewProducers(), Consumers: consumers, Locks: session.NewQueueLock(deps.Clock),
-		heartbeats: session.NewHeartbeats(), deniedSince: ttlcache.New[lockWaiter, time.Time](deps.Clock, lockRetryGap, maxLockWaiters),
+		Deps: deps, Producers: NewProducers(), Consumers: consumers, Locks: NewQueueLock(deps.Clock),
+		heartbeats: NewHeartbeats(), deniedSince: ttlcache.New[lockWaiter, time.Time](deps.Clock, lockRetryGap, maxLockWaiters),
 		// the real clock, so that a test's fake clock cannot delay notifications
-		notify: session.NewNotify(consumers, clockwork.NewRealClock()),
+		notify: NewNotify(consumers, clockwork.NewRealClock()),
 	}
 }
 
@@ -133,7 +132,7 @@ func (m *Manager) Scan() {
 		_ = peer.Close()
 	}
 	for _, group := range changed {
-		m.OnConsumerLeft(group, session.Client{}, false)
+		m.OnConsumerLeft(group, Client{}, false)
 		m.notifyChanged(group)
 	}
 	for _, warning := range m.Consumers.Doubts(m.nowMs()) {
@@ -149,7 +148,7 @@ func (m *Manager) Scan() {
 func (m *Manager) PeerClosed(peer remoting.Peer) {
 	m.heartbeats.Drop(peer)
 	m.Producers.Drop(peer)
-	members := map[string]session.Client{}
+	members := map[string]Client{}
 	for _, group := range m.Consumers.GroupsOf(peer.ID()) {
 		members[group] = m.Consumers.Member(group, peer.ID())
 	}
@@ -204,7 +203,7 @@ func (m *Manager) unregisterConsumer(group string, peer remoting.Peer) {
 
 // unregisterRelayed removes the registrations that slaves have made for a consumer. The consumer unregisters only with the
 // Brokers in its route, which can lack a former master. Its queues would then have no consumer until channelExpiredTimeout.
-func (m *Manager) unregisterRelayed(group string, leaving session.Client) {
+func (m *Manager) unregisterRelayed(group string, leaving Client) {
 	info, ok := m.Consumers.Group(group)
 	if !ok || leaving.Relayed {
 		return

@@ -12,28 +12,24 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/session"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store/metadata"
 )
 
-func TestMain(m *testing.M) { testkit.Main(m) }
-
-type fakePeer struct {
+type closablePeer struct {
 	remoting.Peer
 	id     uint64
 	closed bool
 }
 
-func (p *fakePeer) ID() uint64         { return p.id }
-func (p *fakePeer) RemoteAddr() string { return fmt.Sprintf("10.0.0.%d:999", p.id) }
-func (p *fakePeer) LocalAddr() string  { return "10.0.0.9:10911" }
-func (p *fakePeer) Close() error       { p.closed = true; return nil }
+func (p *closablePeer) ID() uint64         { return p.id }
+func (p *closablePeer) RemoteAddr() string { return fmt.Sprintf("10.0.0.%d:999", p.id) }
+func (p *closablePeer) LocalAddr() string  { return "10.0.0.9:10911" }
+func (p *closablePeer) Close() error       { p.closed = true; return nil }
 
 type fixture struct {
 	*Manager
@@ -51,7 +47,7 @@ func newFixture(t *testing.T) *fixture {
 	}
 	f.Manager = New(Deps{
 		Subscriptions:  noSubscriptions{},
-		OnConsumerLeft: func(string, session.Client, bool) {},
+		OnConsumerLeft: func(string, Client, bool) {},
 
 		Clock: f.clock, Log: zerolog.New(&f.log),
 		Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Filters: metadata.NewFilters(file("filters"), metadata.FilterKit{}),
@@ -64,7 +60,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // heartbeat subscribes a consumer of group g to a topic, and returns the request body.
-func (f *fixture) heartbeat(peer *fakePeer, clientID, topic string) []byte {
+func (f *fixture) heartbeat(peer *closablePeer, clientID, topic string) []byte {
 	body, err := fastjson.Marshal(protocol.Heartbeat{ClientID: clientID, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: "g", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering,
 		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: topic, SubString: "*"}},
@@ -77,7 +73,7 @@ func (f *fixture) heartbeat(peer *fakePeer, clientID, topic string) []byte {
 }
 
 func TestAHeartbeatIsCachedUntilItsConnectionCloses(t *testing.T) {
-	f, peer := newFixture(t), &fakePeer{id: 1}
+	f, peer := newFixture(t), &closablePeer{id: 1}
 	body := f.heartbeat(peer, "c", "T")
 	cached, ok := f.heartbeats.Again(peer, body)
 	require.True(t, ok)
@@ -89,7 +85,7 @@ func TestAHeartbeatIsCachedUntilItsConnectionCloses(t *testing.T) {
 }
 
 func TestScanClosesOnlyExpiredConnections(t *testing.T) {
-	f, idle, active := newFixture(t), &fakePeer{id: 1}, &fakePeer{id: 2}
+	f, idle, active := newFixture(t), &closablePeer{id: 1}, &closablePeer{id: 2}
 	f.heartbeat(idle, "idle", "T")
 	f.clock.Advance(121 * time.Second)
 	f.heartbeat(active, "active", "T")
@@ -100,7 +96,7 @@ func TestScanClosesOnlyExpiredConnections(t *testing.T) {
 func TestDuplicateClientIDsAreLogged(t *testing.T) {
 	f := newFixture(t)
 	for range 3 {
-		for _, peer := range []*fakePeer{{id: 1}, {id: 2}} {
+		for _, peer := range []*closablePeer{{id: 1}, {id: 2}} {
 			f.heartbeat(peer, "same", "T")
 			f.clock.Advance(15 * time.Second)
 		}

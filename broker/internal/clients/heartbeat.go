@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/session"
 	"rocketd/internal/clientrelay"
 	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
@@ -150,9 +149,9 @@ func dropUnnamed(heartbeat *protocol.Heartbeat) {
 	}
 }
 
-func (m *Manager) clientOf(c *remoting.Call, clientID string) session.Client {
+func (m *Manager) clientOf(c *remoting.Call, clientID string) Client {
 	relayed, proxied := clientrelay.PathOf(c.Request())
-	return session.Client{
+	return Client{
 		Peer: c.Peer(), ClientID: clientID, LastSeenMs: m.nowMs(), User: c.User(), Origin: c.Origin(), Exempt: c.Exempt(),
 		Language: c.Request().Language, Version: c.Request().Version, Relayed: relayed, Proxied: proxied,
 	}
@@ -184,7 +183,7 @@ func (m *Manager) isSubscribed(peer remoting.Peer, consumers []protocol.Consumer
 
 // joinConsumers registers the consumers of a heartbeat. It reports whether the client must resend its subscriptions,
 // which a V2 heartbeat may omit.
-func (m *Manager) joinConsumers(client session.Client, heartbeat *protocol.Heartbeat, consumers []protocol.ConsumerData) (resend bool) {
+func (m *Manager) joinConsumers(client Client, heartbeat *protocol.Heartbeat, consumers []protocol.ConsumerData) (resend bool) {
 	resend = heartbeat.HeartbeatFingerprint == 0
 	for _, data := range consumers {
 		if _, known := m.Groups.Get(data.GroupName); !known {

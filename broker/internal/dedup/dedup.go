@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package dedup keeps producer retries from being stored twice (docs/deduplication.md). Package repeat has the rules.
+// Package dedup implements deduplication of producer retries: it recognises a send that the Broker has already stored,
+// because the client lost the response and retried (docs/deduplication.md). Apache RocketMQ has no equivalent.
 //
 // dedup.go: the Service, and the startup, upkeep and metrics of its deduplication window.
 package dedup
@@ -15,9 +16,8 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/groupcommit"
-	"rocketd/broker/repeat"
-	"rocketd/broker/session"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
@@ -62,11 +62,11 @@ type Deps struct {
 // Service is the deduplication component of one Broker.
 type Service struct {
 	Deps
-	Window *repeat.Window
+	Window *Window
 	store  *store.Store
 
 	duplicates, uncertain metrics.Tally
-	warned                session.Hourly
+	warned                clients.Hourly
 	longest               longestWindow
 }
 
@@ -76,7 +76,7 @@ func New(d Deps) *Service { return &Service{Deps: d} }
 // Open creates an empty deduplication window for the store. logEnd is the commit log's end offset at startup.
 func (d *Service) Open(st *store.Store, logEnd int64) {
 	d.store = st
-	d.Window = repeat.New(repeat.Deps{
+	d.Window = NewWindow(WindowDeps{
 		Log: st, LogEnd: logEnd, Clock: d.Clock, Seed: uint32(d.Random(math.MaxInt32)), Counts: d.Deliverable,
 		MaxKeys: func() int { return int(d.Config().MaxKeys) },
 	})
@@ -120,7 +120,7 @@ func (d *Service) Fill() {
 // be dropped.
 func (d *Service) Deliverable(first *message.Message) bool {
 	phyOffset, _, _, queued := d.store.TagsCodeAt(first.Topic, first.QueueID, first.QueueOffset)
-	name, queueID := repeat.Target(first)
+	name, queueID := Target(first)
 	deletedBelow, _ := d.Topics.Tombstone(name)
 	if !queued || phyOffset != first.PhyOffset || phyOffset < deletedBelow || d.store.Writeable() != nil {
 		return false
@@ -173,7 +173,7 @@ var (
 func (d *Service) Collect(s *metrics.Scrape) {
 	s.SendTally(duplicatesTotal, &d.duplicates)
 	s.SendTally(possibleDuplicates, &d.uncertain)
-	for _, reason := range []repeat.Reason{repeat.Content, repeat.Connection, repeat.Reused, repeat.First, repeat.Peer, repeat.Ambiguous} {
+	for _, reason := range []dedup.Reason{dedup.Content, dedup.Connection, dedup.Reused, dedup.First, dedup.Peer, dedup.Ambiguous} {
 		s.SendZero(possibleDuplicates, string(reason))
 	}
 	cfg := d.Config()

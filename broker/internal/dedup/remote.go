@@ -16,7 +16,6 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/broker/internal/groupcommit"
-	"rocketd/broker/repeat"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -31,7 +30,7 @@ var errLessDurable = errors.New("its flush or replication settings are weaker th
 // here, because the producer ends the transaction on this Broker.
 func (d *Service) triedElsewhere(h *protocol.SendHeader, s *Send) bool {
 	return h.BrokerName != "" && h.BrokerName != d.BrokerName && d.Config().QueryTimeout > 0 &&
-		s.attempt.Sender == repeat.Client && !s.attempt.OneWay && s.single.Topic != message.HalfTopic
+		s.attempt.Sender == Client && !s.attempt.OneWay && s.single.Topic != message.HalfTopic
 }
 
 // queryFirstBroker fetches the records that the Broker of the first attempt has under the send's message ids. If it
@@ -41,14 +40,14 @@ func (d *Service) queryFirstBroker(ctx context.Context, h *protocol.SendHeader, 
 	defer cancel()
 	addr := d.MasterOf(ctx, h.Topic, h.BrokerName)
 	if addr == "" {
-		d.countUncertain(h, repeat.Peer)
+		d.countUncertain(h, Peer)
 		return
 	}
 	s.firstBroker, s.remote = h.BrokerName, make([][]*message.Message, s.messages())
 	for i := range s.remote {
 		var err error
 		if s.remote[i], err = d.queryRecords(ctx, addr, s, i); err != nil {
-			d.countUncertain(h, repeat.Peer)
+			d.countUncertain(h, Peer)
 			if d.warned.News("broker "+h.BrokerName, d.nowMs()) {
 				d.Log.Warn().Err(err).Str("broker", h.BrokerName).Msg("deduplication failed to query the Broker that a producer tried first; the resent message is stored and may be a duplicate")
 			}

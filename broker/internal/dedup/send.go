@@ -15,7 +15,6 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"rocketd/broker/repeat"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -36,16 +35,16 @@ var wallClock = clockwork.NewRealClock()
 
 // Send is the deduplication state of one send. The zero value has no window.
 type Send struct {
-	Results    []repeat.Result // the duplicate check's result for each message checked so far
+	Results    []Result // the duplicate check's result for each message checked so far
 	Duplicates int
 
 	single *message.Message
 	key    string             // the UNIQ_KEY that the client set, unless the send is a batch
 	batch  *[]message.Message // the messages of a batch; the slice is nil for a single message
 
-	attempt     repeat.Attempt // the input of the duplicate check, reused for each message
-	one         [1]repeat.Result
-	waitReason  repeat.Reason        // why the duplicate check of the next message must be tried again later
+	attempt     Attempt // the input of the duplicate check, reused for each message
+	one         [1]Result
+	waitReason  Reason               // why the duplicate check of the next message must be tried again later
 	remote      [][]*message.Message // per message, the records with its id on the Broker of the first attempt
 	firstBroker string
 	window      windowCache
@@ -72,7 +71,7 @@ func (s *Send) SetWindow(defaultSeconds int32, topic *protocol.TopicConfig, due 
 func (s *Send) HasWindow() bool { return s.attempt.Seconds > 0 }
 
 // FromProxy reports whether a checked send comes from a gRPC client.
-func (s *Send) FromProxy() bool { return s.attempt.Sender == repeat.Proxy }
+func (s *Send) FromProxy() bool { return s.attempt.Sender == Proxy }
 
 // messages returns the number of messages in the send; duplicates are included until they are removed.
 func (s *Send) messages() int { return max(len(*s.batch), 1) }
@@ -88,18 +87,18 @@ func (s *Send) message(i int) (m *message.Message, key string) {
 
 // senderOf reports whether a message comes from a client, a Proxy or cross-cluster replication. Properties alone do not
 // prove that, because an application that forwards a message copies them, so it checks the producer group too.
-func senderOf(h *protocol.SendHeader, m *message.Message) repeat.Sender {
+func senderOf(h *protocol.SendHeader, m *message.Message) Sender {
 	has := func(name string) bool {
 		_, ok := m.Property(name)
 		return ok
 	}
 	switch {
 	case h.ProducerGroup == h.Topic && h.DefaultTopic == "" && has(message.PropBornHost):
-		return repeat.Proxy
+		return Proxy
 	case strings.HasPrefix(h.ProducerGroup, "ROUTE_") && has("ROUTE_FROM"):
-		return repeat.Router
+		return Router
 	}
-	return repeat.Client
+	return Client
 }
 
 // Check looks for duplicates in a batch, and removes them, or else in the single message with the given UNIQ_KEY. The
@@ -113,7 +112,7 @@ func (d *Service) Check(ctx context.Context, c *remoting.Call, h *protocol.SendH
 	m, _ := s.message(0)
 	t := &s.attempt
 	t.Sender, t.OneWay, t.Inline, t.Patient = senderOf(h, m), c.Request().IsOneway(), c.Inline(), true
-	if t.Sender == repeat.Proxy {
+	if t.Sender == Proxy {
 		s.stampInstance(c.Request())
 	} else {
 		if c.Peer() == nil {
@@ -135,7 +134,7 @@ func (d *Service) Check(ctx context.Context, c *remoting.Call, h *protocol.SendH
 		}
 		for began, maxWait := wallClock.Now(), connCloseWait; !d.checkDuplicates(h, s); wallClock.Sleep(recheckInterval) {
 			waited := wallClock.Since(began)
-			if s.waitReason == repeat.First {
+			if s.waitReason == First {
 				maxWait = min(waited, firstAttemptWait) + connCloseWait
 			}
 			t.Patient = waited < maxWait
@@ -167,7 +166,7 @@ func (d *Service) checkDuplicates(h *protocol.SendHeader, s *Send) bool {
 		if s.remote != nil {
 			s.attempt.Elsewhere = s.remote[i]
 		}
-		var v repeat.Result
+		var v Result
 		if s.attempt.Message, s.attempt.Key = s.message(i); s.attempt.Key != "" {
 			v = d.Window.Check(&s.attempt)
 		}
@@ -196,13 +195,13 @@ func (d *Service) checkDuplicates(h *protocol.SendHeader, s *Send) bool {
 	return true
 }
 
-func (d *Service) countUncertain(h *protocol.SendHeader, reason repeat.Reason) {
+func (d *Service) countUncertain(h *protocol.SendHeader, reason Reason) {
 	d.uncertain.Add(string(reason))
 	var warning string
 	switch reason {
-	case repeat.Connection, repeat.Content:
+	case Connection, Content:
 		warning = "a producer seems to reuse one message object for several sends, so its retries cannot be deduplicated; create a new object for each message"
-	case repeat.Ambiguous:
+	case Ambiguous:
 		warning = "a possible duplicate was stored, because the message ids of this client are not unique across threads and processes; see docs/deduplication.md"
 	default:
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"golang.org/x/sync/errgroup"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
@@ -143,7 +143,7 @@ func (c *count) queryMembers(ctx context.Context) (backlogs []backlog) {
 }
 
 // queryMember counts all messages as unfinished if the client does not respond, or has not started to read a queue.
-func queryMember(ctx context.Context, group string, client session.Client, queues []pulledQueue) backlog {
+func queryMember(ctx context.Context, group string, client clients.Client, queues []pulledQueue) backlog {
 	header := &protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: client.ClientID}
 	resp, err := rpc.Check(client.Peer.Call(ctx, protocol.NewRequest(protocol.GetConsumerRunningInfo, header)))
 	var info runningInfo

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/delay"
 	"rocketd/broker/internal/pop"
-	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -37,7 +37,7 @@ type Sources struct {
 	Groups    *metadata.Groups
 	Offsets   *metadata.Offsets
 	Delays    *metadata.Delays
-	Consumers *session.Consumers
+	Consumers *clients.Consumers
 	Lite      LiteTopics
 
 	BroadcastSuffix  string // ends the name under which the offsets of a broadcasting group are stored

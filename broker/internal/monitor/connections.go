@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/compat"
 	"rocketd/internal/base/metrics"
 	"rocketd/protocol"
@@ -30,7 +30,7 @@ var consumeModes = map[string]string{protocol.ConsumeActively: "pull", protocol.
 // clientLabels are the label values of a client. All unknown versions share one value.
 type clientLabels struct{ language, version, protocol string }
 
-func countClients(clients []session.Client, into map[clientLabels]int64) {
+func countClients(clients []clients.Client, into map[clientLabels]int64) {
 	for _, c := range clients {
 		into[clientLabels{strings.ToLower(c.Language.String()), strings.ToLower(compat.VersionName(c.Version)), remoting.ProtocolOf(c.Peer)}]++
 	}

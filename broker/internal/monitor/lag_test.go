@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
-	"rocketd/broker/session"
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
@@ -49,7 +49,7 @@ func newMonitor(t *testing.T) (*Monitor, *prometheus.Registry) {
 	isSystem := func(string) bool { return false }
 	m := New(Deps{
 		Clock: clock, Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Offsets: metadata.NewOffsets(file("offsets")),
-		Consumers: session.NewConsumers(), Stats: stats.New(clock, isSystem), Broadcasts: noBroadcasts{}, IsSystemTopic: isSystem,
+		Consumers: clients.NewConsumers(), Stats: stats.New(clock, isSystem), Broadcasts: noBroadcasts{}, IsSystemTopic: isSystem,
 		Settings: func() Settings { return Settings{Permission: 6} },
 		Popped:   func(pop.Queue) Popped { return Popped{Oldest: math.MaxInt64} },
 	})

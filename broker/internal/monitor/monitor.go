@@ -16,11 +16,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/delay"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
 	"rocketd/broker/internal/transaction"
-	"rocketd/broker/session"
 	"rocketd/internal/base/metrics"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -54,8 +54,8 @@ type Deps struct {
 	Offsets    *metadata.Offsets
 	Delays     *metadata.Delays
 	Filters    *metadata.Filters
-	Producers  *session.Producers
-	Consumers  *session.Consumers
+	Producers  *clients.Producers
+	Consumers  *clients.Consumers
 	Stats      *stats.Stats
 	Lite       LiteGroups                // needed only if the store has light queues
 	Lanes      map[string]*remoting.Lane // the request lanes (thread pools), by their processor label

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
-	"rocketd/broker/session"
 	"rocketd/internal/model/timeseries"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -88,7 +88,7 @@ func (m *Monitor) DescribeConsumers(group func(name string) *timeseries.Group) {
 	})
 	for _, name := range m.Consumers.Names() {
 		info, ok := m.Consumers.Group(name)
-		if ok && slices.ContainsFunc(info.Channels(), func(c session.Client) bool { return remoting.ProtocolOf(c.Peer) == "grpc" }) {
+		if ok && slices.ContainsFunc(info.Channels(), func(c clients.Client) bool { return remoting.ProtocolOf(c.Peer) == "grpc" }) {
 			group(name).GRPC = true
 		}
 	}

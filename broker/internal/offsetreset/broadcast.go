@@ -12,7 +12,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/protocol"
 )
 
@@ -66,8 +66,8 @@ func isProxiedBroadcast(h *protocol.PullHeader) bool {
 }
 
 // Broadcaster identifies the broadcast push consumer that sent a pull. For any other pull, its ClientID is empty.
-func (t *Tracker) Broadcaster(peerID uint64, h *protocol.PullHeader) session.Broadcaster {
-	by := session.Broadcaster{Topic: h.Topic, Group: h.ConsumerGroup}
+func (t *Tracker) Broadcaster(peerID uint64, h *protocol.PullHeader) clients.Broadcaster {
+	by := clients.Broadcaster{Topic: h.Topic, Group: h.ConsumerGroup}
 	if !t.deps.Settings().TrackBroadcasts {
 		return by
 	}
@@ -86,8 +86,8 @@ func (t *Tracker) Broadcaster(peerID uint64, h *protocol.PullHeader) session.Bro
 }
 
 // Pulled records a broadcast consumer's offset: the requested one or, if code is PULL_OFFSET_MOVED, next. Its results are
-// those of session.Broadcasts.RecordPull.
-func (t *Tracker) Pulled(by session.Broadcaster, h *protocol.PullHeader, code int32, next int64) (skipped, jumped int64, first bool) {
+// those of clients.Broadcasts.RecordPull.
+func (t *Tracker) Pulled(by clients.Broadcaster, h *protocol.PullHeader, code int32, next int64) (skipped, jumped int64, first bool) {
 	switch {
 	case by.ClientID == "":
 	case code == protocol.PullOffsetMoved:
@@ -100,7 +100,7 @@ func (t *Tracker) Pulled(by session.Broadcaster, h *protocol.PullHeader, code in
 
 // Resume returns where a broadcast consumer must continue if it has switched between Proxy and Broker: at its own
 // offset, else at its group's, else at DefaultStart.
-func (t *Tracker) Resume(by session.Broadcaster, h *protocol.PullHeader) (offset int64, moved bool) {
+func (t *Tracker) Resume(by clients.Broadcaster, h *protocol.PullHeader) (offset int64, moved bool) {
 	if offset, moved = t.broadcasts.Moved(by, h.QueueID, h.QueueOffset); !moved || offset >= 0 {
 		return offset, moved
 	}

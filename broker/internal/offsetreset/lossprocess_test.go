@@ -8,12 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/protocol"
 )
 
 func (t *Tracker) joinAs(peerID uint64, group, clientID string) {
-	t.deps.Consumers.Register(group, session.Client{Peer: fakePeer{id: peerID}, ClientID: clientID},
+	t.deps.Consumers.Register(group, clients.Client{Peer: fakePeer{id: peerID}, ClientID: clientID},
 		protocol.ConsumerData{GroupName: group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting})
 }
 

@@ -2,7 +2,7 @@
 
 // Package offsetreset decides where consumers start and resume in a queue when their own offset is missing or stale: in
 // new and recreated queues, after a reset, after a loss of messages, and when a broadcast consumer switches between a
-// Proxy and the Broker. Committed offsets are stored by package meta.
+// Proxy and the Broker. Committed offsets are stored by package metadata.
 //
 // offsetreset.go: the Tracker, and the redirection of pulls.
 package offsetreset
@@ -16,7 +16,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/internal/base/jsontable"
 	"rocketd/protocol"
 	"rocketd/store/metadata"
@@ -56,7 +56,7 @@ type Deps struct {
 	Settings     func() Settings
 	Topics       *metadata.Topics
 	Offsets      *metadata.Offsets
-	Consumers    *session.Consumers
+	Consumers    *clients.Consumers
 	StartLog     StartLog // may be nil
 	ClientsFile  *jsontable.File
 	LossFile     *jsontable.File
@@ -85,7 +85,7 @@ type Deps struct {
 type Tracker struct {
 	deps       Deps
 	store      Store
-	broadcasts *session.Broadcasts
+	broadcasts *clients.Broadcasts
 	starts     peerOffsets // the start offsets that broadcast consumers have not requested yet
 	pullStarts pullStarts
 	queried    peerOffsets // the offsets that connections have recently queried, as a consumer without an offset does
@@ -99,7 +99,7 @@ type Tracker struct {
 // New returns a Tracker. Call Open before using it.
 func New(deps Deps) *Tracker {
 	return &Tracker{
-		deps: deps, broadcasts: session.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
+		deps: deps, broadcasts: clients.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
 		moves: recentMoves{entries: map[queueReader]move{}},
 	}
 }

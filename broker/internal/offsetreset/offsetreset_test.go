@@ -11,7 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
@@ -44,7 +44,7 @@ func newTracker(t *testing.T) (*Tracker, *fakeStore, *clockwork.FakeClock) {
 	}
 	tracker := New(Deps{
 		Clock: clock, Topics: metadata.NewTopics(file("topics")), Offsets: metadata.NewOffsets(file("offsets")),
-		Consumers: session.NewConsumers(), ClientsFile: file("clients"), LossFile: file("rewinds"),
+		Consumers: clients.NewConsumers(), ClientsFile: file("clients"), LossFile: file("rewinds"),
 		Settings: func() Settings { return Settings{TrackBroadcasts: true} },
 		IsRecent: func(int64) bool { return false },
 		IsMaster: func() bool { return true },
@@ -61,7 +61,7 @@ func (t *Tracker) join(peerID uint64, model string) {
 		GroupName: "G", ConsumeType: protocol.ConsumePassively, MessageModel: model, ConsumeFromWhere: protocol.ConsumeFromLastOffset,
 		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: "T"}},
 	}
-	t.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: peerID}, ClientID: fmt.Sprint("c", peerID)}, data)
+	t.deps.Consumers.Register("G", clients.Client{Peer: fakePeer{id: peerID}, ClientID: fmt.Sprint("c", peerID)}, data)
 	t.Subscribe(peerID, []protocol.ConsumerData{data})
 }
 
@@ -150,7 +150,7 @@ func TestALossDoesNotReplayAWholeQueue(t *testing.T) {
 	tracker.join(1, protocol.Broadcasting)
 	require.Equal(t, "moved 2", pull("G"), "another broadcast consumer pulls before its heartbeat")
 
-	tracker.deps.Consumers.Register("new", session.Client{Peer: fakePeer{id: 2}, ClientID: "c2"}, protocol.ConsumerData{
+	tracker.deps.Consumers.Register("new", clients.Client{Peer: fakePeer{id: 2}, ClientID: "c2"}, protocol.ConsumerData{
 		GroupName: "new", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromTimestamp,
 	})
 	require.Equal(t, "served", pull("new"))
@@ -168,7 +168,7 @@ func TestABroadcastConsumerIsRewoundAgainIfItRestartsAtItsStoredOffset(t *testin
 		return &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: offset}
 	}
 	pull := func(peerID uint64, offset int64) string {
-		tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: peerID}, ClientID: "c"},
+		tracker.deps.Consumers.Register("G", clients.Client{Peer: fakePeer{id: peerID}, ClientID: "c"},
 			protocol.ConsumerData{GroupName: "G", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting})
 		return outcome(tracker.TakeReset(peerID, header(offset)))
 	}
@@ -281,7 +281,7 @@ func TestABroadcastReplayOutlastsRetention(t *testing.T) {
 func TestAPullConsumerKeepsItsBufferAndRepeatsNoOldMessage(t *testing.T) {
 	tracker, _, _ := newTracker(t)
 	tracker.deps.Offsets.Commit("G", "T", 0, 1)
-	tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 1}, ClientID: "c"},
+	tracker.deps.Consumers.Register("G", clients.Client{Peer: fakePeer{id: 1}, ClientID: "c"},
 		protocol.ConsumerData{GroupName: "G", ConsumeType: protocol.ConsumeActively, MessageModel: protocol.Clustering})
 	tracker.MessagesLost(300, true)
 	h := &protocol.PullHeader{ConsumerGroup: "G", Topic: "T", QueueOffset: 4, SysFlag: protocol.PullFlagSuspend}
@@ -308,7 +308,7 @@ func TestABroadcastConsumerThatReloadsItsOldOffsetIsMovedAgain(t *testing.T) {
 			require.Equal(t, []string{"moved 0", "retry 0", "served", "served"}, tracker.pullAt(1, 4, 4, 0, 2))
 
 			data := protocol.ConsumerData{ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting}
-			tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
+			tracker.deps.Consumers.Register("G", clients.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
 			require.Equal(t, []string{"retry 0", "served", "served"}, tracker.pullAt(2, 4, 0, 4), "it has restarted at its stored offset")
 			require.Equal(t, []string{"served"}, tracker.pullAt(1, 3), "two processes with one client id do not rewind each other")
 		})
@@ -335,7 +335,7 @@ func TestBroadcastConsumersWithOneClientIDAreMovedOnlyOnce(t *testing.T) {
 	tracker, _, _ := newTracker(t)
 	tracker.join(1, protocol.Broadcasting)
 	data := protocol.ConsumerData{ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting}
-	tracker.deps.Consumers.Register("G", session.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
+	tracker.deps.Consumers.Register("G", clients.Client{Peer: fakePeer{id: 2}, ClientID: "c1"}, data)
 	tracker.Reset("G", "T", map[int32]int64{0: 1})
 	require.Equal(t, []string{"moved 1"}, tracker.pullAt(1, 4))
 	require.Equal(t, []string{"served"}, tracker.pullAt(2, 4))

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"rocketd/broker/session"
+	"rocketd/broker/internal/clients"
 	"rocketd/protocol"
 )
 
@@ -127,7 +127,7 @@ func (l *loss) endReplay(r queueReader) {
 
 // AwaitsHeartbeat reports whether a pull must be rejected because it comes from an unidentified member of a broadcast
 // group that may need a rewind. group is nil if it has no members, and may then be such a group.
-func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *session.GroupInfo, h *protocol.PullHeader) bool {
+func (t *Tracker) AwaitsHeartbeat(peerID uint64, group *clients.GroupInfo, h *protocol.PullHeader) bool {
 	l := t.loss
 	if !l.lostTail.Load() || isProxiedBroadcast(h) {
 		return false

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pop implements the state of POP consumption: it tracks popped messages until they are acknowledged, and
-// redelivers those that are not.
+// Package pop implements POP consumption: pops, acks, changes of invisible time and ordered pops. It tracks popped
+// messages until they are acknowledged, and redelivers those that are not.
 //
 // A pop writes a checkpoint that lists the invisible messages of a queue and their invisible time. Each ack is a record
 // too. The timer delivers both to a queue of the revive topic when the invisible time expires, the checkpoint one

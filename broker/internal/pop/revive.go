@@ -39,23 +39,23 @@ var redeliveryBackoff = [...]time.Duration{
 	6 * time.Minute, 7 * time.Minute, 8 * time.Minute, 9 * time.Minute, 10 * time.Minute, 20 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour,
 }
 
-// Log is the part of the store that the revive service reads.
-type Log interface {
+// ReviveLog is the part of the store that the revive service reads.
+type ReviveLog interface {
 	QueueRange(topic string, queueID int32) (min, max int64, ok bool)
 	TagsCodeAt(topic string, queueID int32, offset int64) (phyOffset int64, size int32, tagsCode int64, ok bool)
 	Message(phyOffset int64) (*message.Message, error)
 }
 
-// Offsets stores, for each revive queue, the offset of the last processed checkpoint or ack.
-type Offsets interface {
+// ReviveOffsets stores, for each revive queue, the offset of the last processed checkpoint or ack.
+type ReviveOffsets interface {
 	Query(group, topic string, queueID int32) (int64, bool)
 	Commit(group, topic string, queueID int32, offset int64)
 }
 
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	Log        Log
-	Offsets    Offsets
+// ReviverDeps holds the dependencies of a Service.
+type ReviverDeps struct {
+	Log        ReviveLog
+	Offsets    ReviveOffsets
 	Topic      string // the revive topic
 	Queues     int32  // the number of revive queues
 	BrokerName string
@@ -91,9 +91,9 @@ type Deps struct {
 	SlavesMayAct bool
 }
 
-// Service redelivers messages that were not acknowledged in time.
-type Service struct {
-	Deps
+// Reviver redelivers messages that were not acknowledged in time.
+type Reviver struct {
+	ReviverDeps
 	queues   []reviveQueue
 	finished finishedSet
 }
@@ -112,11 +112,11 @@ type reviveQueue struct {
 	copied map[*Checkpoint]bool
 }
 
-// NewService returns a Service. Nothing runs before Run.
-func NewService(d Deps) *Service { return &Service{Deps: d} }
+// NewReviver returns a Service. Nothing runs before Run.
+func NewReviver(d ReviverDeps) *Reviver { return &Reviver{ReviverDeps: d} }
 
 // Run processes the revive queues until ctx ends.
-func (s *Service) Run(ctx context.Context) error {
+func (s *Reviver) Run(ctx context.Context) error {
 	s.finished = newFinishedSet(s.Clock.Now().UnixMilli(), s.SlavesMayAct)
 	return s.loop(ctx, func(pastMs int64) {
 		s.finished.expire(s.Clock.Now().UnixMilli())
@@ -128,14 +128,14 @@ func (s *Service) Run(ctx context.Context) error {
 	})
 }
 
-func (s *Service) reportFailure(id int, err error) {
+func (s *Reviver) reportFailure(id int, err error) {
 	s.Logger.Error().Err(err).Int("queue", id).Msg("failed to process a pop revive queue, retrying; redelivery of unacknowledged popped messages is delayed")
 	if s.Failed != nil {
 		s.Failed()
 	}
 }
 
-func (s *Service) loop(ctx context.Context, round func(pastMs int64)) error {
+func (s *Reviver) loop(ctx context.Context, round func(pastMs int64)) error {
 	s.queues = make([]reviveQueue, s.Queues)
 	for id := range s.queues {
 		q := &s.queues[id]
@@ -158,9 +158,9 @@ func (s *Service) loop(ctx context.Context, round func(pastMs int64)) error {
 
 // round reads the new records of a revive queue and then finishes the expired checkpoints. It finishes none while
 // records are unread, because those may be acks.
-func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
+func (s *Reviver) round(ctx context.Context, id int32, pastMs int64) error {
 	q := &s.queues[id]
-	if more, err := s.read(q, id, func(m *message.Message) error { return q.take(m, &s.Deps) }); more || err != nil {
+	if more, err := s.read(q, id, func(m *message.Message) error { return q.take(m, &s.ReviverDeps) }); more || err != nil {
 		return err
 	}
 	if err := s.applyOverflowAcks(ctx, q, id); err != nil {
@@ -189,7 +189,7 @@ func (s *Service) round(ctx context.Context, id int32, pastMs int64) error {
 }
 
 // read passes new records to take and reports whether more remain.
-func (s *Service) read(q *reviveQueue, id int32, take func(m *message.Message) error) (more bool, err error) {
+func (s *Reviver) read(q *reviveQueue, id int32, take func(m *message.Message) error) (more bool, err error) {
 	first, end, _ := s.Log.QueueRange(s.Topic, id)
 	q.next = max(q.next, first)
 	for last := min(end, q.next+recordsPerRound); q.next < last; q.next++ {
@@ -208,7 +208,7 @@ func (s *Service) read(q *reviveQueue, id int32, take func(m *message.Message) e
 	return q.next < end, nil
 }
 
-func (q *reviveQueue) take(m *message.Message, d *Deps) error {
+func (q *reviveQueue) take(m *message.Message, d *ReviverDeps) error {
 	c, a, err := read(m, d.BrokerName)
 	if err == nil && (c != nil || a != nil) {
 		d.Read(m, c, a)
@@ -257,7 +257,7 @@ func (q *reviveQueue) ackImported(id ID, offsets []int64) {
 
 // finish redelivers the unacknowledged messages of a checkpoint. After an error it must be retried before later
 // checkpoints.
-func (s *Service) finish(c *Checkpoint, id int32) error {
+func (s *Reviver) finish(c *Checkpoint, id int32) error {
 	copied := s.queues[id].copied[c]
 	delete(s.queues[id].copied, c) // after an error, Acked also includes postponed messages
 	if !s.Known(c) || s.finished.has(c) {
@@ -292,7 +292,7 @@ func (s *Service) finish(c *Checkpoint, id int32) error {
 }
 
 // pageIn lets the store read the unacknowledged messages of a checkpoint from the disk in parallel.
-func (s *Service) pageIn(c *Checkpoint) {
+func (s *Reviver) pageIn(c *Checkpoint) {
 	var offsets []int64
 	for i := range c.count() {
 		if c.Acked>>i&1 == 0 {
@@ -304,7 +304,7 @@ func (s *Service) pageIn(c *Checkpoint) {
 	}
 }
 
-func (s *Service) revive(c *Checkpoint, offset int64) error {
+func (s *Reviver) revive(c *Checkpoint, offset int64) error {
 	if c.Elsewhere(s.BrokerName) {
 		m, err := s.Fetch(c, offset)
 		if err == nil && m == nil {
@@ -335,7 +335,7 @@ func (s *Service) revive(c *Checkpoint, offset int64) error {
 	return s.Retry(c, redelivery(c, m))
 }
 
-func (s *Service) discard(c *Checkpoint, offset int64, remark string) {
+func (s *Reviver) discard(c *Checkpoint, offset int64, remark string) {
 	var at diagnostics.Place
 	if !c.Elsewhere(s.BrokerName) {
 		at = diagnostics.Place{QueueID: c.QueueID, From: offset, End: offset + 1}
@@ -344,7 +344,7 @@ func (s *Service) discard(c *Checkpoint, offset int64, remark string) {
 }
 
 // message returns the message at a queue offset, or nil if it no longer exists.
-func (s *Service) message(topic string, queueID int32, offset int64) (*message.Message, error) {
+func (s *Reviver) message(topic string, queueID int32, offset int64) (*message.Message, error) {
 	phyOffset, _, _, ok := s.Log.TagsCodeAt(topic, queueID, offset)
 	if !ok {
 		if first, end, _ := s.Log.QueueRange(topic, queueID); offset >= first && offset < end {
@@ -373,7 +373,7 @@ func redelivery(c *Checkpoint, m *message.Message) *message.Message {
 }
 
 // postpone writes a new checkpoint for a message whose redelivery failed.
-func (s *Service) postpone(c *Checkpoint, offset int64, id int32) error {
+func (s *Reviver) postpone(c *Checkpoint, offset int64, id int32) error {
 	attempts, _ := strconv.Atoi(c.Attempts)
 	if attempts >= len(redeliveryBackoff) && s.GivesUp() {
 		s.Logger.Error().Str("topic", c.Topic).Str("group", c.Group).Int32("queue", c.QueueID).Int64("offset", offset).Int("attempts", attempts).

@@ -73,7 +73,7 @@ func TestAcknowledgementsFarBehindTheirCheckpoint(t *testing.T) {
 				log.records = append(log.records, &message.Message{})
 			}
 			log.records = append(log.records, ack)
-			s := NewService(Deps{
+			s := NewReviver(ReviverDeps{
 				Ended: func(*Checkpoint) {}, Read: func(*message.Message, *Checkpoint, *Ack) {},
 				Log: log, Offsets: offsets, Known: func(*Checkpoint) bool { return true }, Clock: clockwork.NewFakeClockAt(time.UnixMilli(0)), Logger: zerolog.Nop(),
 				Retry: func(*Checkpoint, *message.Message) error { redelivered++; return nil },
@@ -94,7 +94,7 @@ func TestRedeliveryBackoff(t *testing.T) {
 	for _, givesUp := range []bool{false, true} {
 		clock, written := clockwork.NewFakeClockAt(time.UnixMilli(0)), 0
 		next := &Checkpoint{Topic: "T", Group: "G", Count: 1, Diffs: []int32{0}}
-		s := NewService(Deps{
+		s := NewReviver(ReviverDeps{
 			Log: &reviveLog{}, Known: func(*Checkpoint) bool { return true }, Clock: clock, Logger: zerolog.Nop(),
 			GivesUp: func() bool { return givesUp },
 			Retry:   func(*Checkpoint, *message.Message) error { return errors.New("no space left") },
@@ -124,7 +124,7 @@ func TestAPostponedRedeliveryIsNotDroppedWithACopyOfItsCheckpoint(t *testing.T) 
 	require.NoError(t, err)
 	log, redelivered := &reviveLog{records: []*message.Message{original}}, 0
 	var postponed *message.Message
-	s := NewService(Deps{
+	s := NewReviver(ReviverDeps{
 		Ended: func(*Checkpoint) {}, Read: func(*message.Message, *Checkpoint, *Ack) {}, Known: func(*Checkpoint) bool { return true },
 		Log: log, Offsets: reviveOffsets{}, Clock: clockwork.NewFakeClockAt(time.UnixMilli(0)), Logger: zerolog.Nop(),
 		Retry: func(*Checkpoint, *message.Message) error {

@@ -16,7 +16,7 @@ import (
 const interimRetryDelay = 10 * time.Second
 
 // RunActing redelivers unacknowledged popped messages on a slave that is acting master, until ctx ends.
-func (s *Service) RunActing(ctx context.Context, n *Interim) error {
+func (s *Reviver) RunActing(ctx context.Context, n *Interim) error {
 	defer n.queuesRead.Store(false)
 	startMs := s.Clock.Now().UnixMilli()
 	return s.loop(ctx, func(pastMs int64) {
@@ -37,7 +37,7 @@ func (s *Service) RunActing(ctx context.Context, n *Interim) error {
 }
 
 // takeOver moves the records that the master has not processed from a revive queue to the Interim.
-func (s *Service) takeOver(id int32, n *Interim) error {
+func (s *Reviver) takeOver(id int32, n *Interim) error {
 	q := &s.queues[id]
 	for more := true; more; {
 		from := q.next
@@ -53,7 +53,7 @@ func (s *Service) takeOver(id int32, n *Interim) error {
 	return nil
 }
 
-func (s *Service) finishActing(n *Interim, c *Checkpoint) {
+func (s *Reviver) finishActing(n *Interim, c *Checkpoint) {
 	if !s.Known(c) { // topic or group is unknown here but may exist on the master, so retry later
 		n.finished(c, s.Clock.Now().Add(interimRetryDelay).UnixMilli())
 		return

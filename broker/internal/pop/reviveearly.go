@@ -72,7 +72,7 @@ func (e *earlyAcks) expire(pastMs, nowMs int64) {
 
 // applyOverflowAcks applies the early acks that are not in memory to the checkpoints that have arrived since the last
 // call. It reads nothing while the timer delivers no checkpoints.
-func (s *Service) applyOverflowAcks(ctx context.Context, q *reviveQueue, id int32) error {
+func (s *Reviver) applyOverflowAcks(ctx context.Context, q *reviveQueue, id int32) error {
 	for _, g := range [...]ackGeneration{q.early.previous, q.early.current} {
 		if g.overflowEnd == 0 {
 			continue

@@ -23,7 +23,7 @@ const (
 
 // earlyFixture is a Service with one revive queue. Each pop has 32 messages, and is identified by its pop time.
 type earlyFixture struct {
-	*Service
+	*Reviver
 	t           *testing.T
 	log         *reviveLog
 	clock       *clockwork.FakeClock
@@ -32,7 +32,7 @@ type earlyFixture struct {
 
 func newEarlyFixture(t *testing.T) *earlyFixture {
 	f := &earlyFixture{t: t, log: &reviveLog{}, clock: clockwork.NewFakeClockAt(time.UnixMilli(earlyNowMs)), redelivered: map[int64]int{}}
-	f.Service = NewService(Deps{
+	f.Service = NewReviver(ReviverDeps{
 		Log: f.log, Offsets: reviveOffsets{}, Clock: f.clock, Logger: zerolog.Nop(),
 		Read:  func(*message.Message, *Checkpoint, *Ack) {},
 		Known: func(*Checkpoint) bool { return true },

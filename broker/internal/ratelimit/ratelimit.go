@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package ratelimit applies rate limits to requests (docs/rate-limits.md). Sends and queries over a limit are rejected with
+// Package ratelimit implements rate limits, in requests and bytes per second, for topics, consumer groups, users and client
+// addresses (docs/rate-limits.md). Apache RocketMQ has no such limits. Sends and queries over a limit are rejected with
 // SystemBusy; pulls and pops are throttled. Other requests are never limited: dropping heartbeats, acks, offset commits or
 // locks would only add load, and slaves must be able to replicate metadata.
 package ratelimit
@@ -16,7 +17,6 @@ import (
 	"rocketd/broker/internal/longpoll"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/failure"
-	"rocketd/limit"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -43,7 +43,7 @@ type Deps struct {
 // Limits holds the rate limiters of one Broker.
 type Limits struct {
 	Deps
-	Send, Consume, Query *limit.Limiter
+	Send, Consume, Query *Limiter
 	Cold                 *ColdData
 	// Delayed holds the throttled requests and delayed rejections. The Broker must call its Run, Drop and Close.
 	Delayed *longpoll.Table
@@ -54,15 +54,15 @@ func New(d Deps) *Limits {
 	d.Log = d.Log.Sample(&zerolog.BurstSampler{Burst: 5, Period: 10 * time.Second})
 	return &Limits{
 		Deps: d, Delayed: longpoll.New(d.Clock),
-		Send: limit.New("sendLimits", d.Clock), Consume: limit.New("consumeLimits", d.Clock), Query: limit.New("queryLimits", d.Clock),
+		Send: NewLimiter("sendLimits", d.Clock), Consume: NewLimiter("consumeLimits", d.Clock), Query: NewLimiter("queryLimits", d.Clock),
 		Cold: &ColdData{deps: &d, thresholds: map[string]int64{}, groups: map[string]*coldGroup{}},
 	}
 }
 
 // tenantOf returns the topic, group, user and address whose rate limits apply to a request. limited is false for
 // in-process requests, other servers of the cluster, and exempt addresses.
-func (l *Limits) tenantOf(c *remoting.Call, topic, group string) (who limit.Who, limited bool) {
-	who = limit.Who{Topic: topic, Group: group, User: c.User()}
+func (l *Limits) tenantOf(c *remoting.Call, topic, group string) (who Who, limited bool) {
+	who = Who{Topic: topic, Group: group, User: c.User()}
 	switch peer := c.Peer().(type) {
 	case nil:
 		return who, false
@@ -111,7 +111,7 @@ func (l *Limits) Intercept(_ context.Context, c *remoting.Call) error {
 }
 
 // admit rejects a request that exceeds a rate limit.
-func (l *Limits) admit(c *remoting.Call, limiter *limit.Limiter, topic, group string, sizeBytes int) error {
+func (l *Limits) admit(c *remoting.Call, limiter *Limiter, topic, group string, sizeBytes int) error {
 	who, limited := l.tenantOf(c, topic, group)
 	if !limited {
 		return nil
@@ -130,7 +130,7 @@ func (l *Limits) admit(c *remoting.Call, limiter *limit.Limiter, topic, group st
 	return remoting.Parked
 }
 
-func chargeResponse(c *remoting.Call, limiter *limit.Limiter, who limit.Who) {
+func chargeResponse(c *remoting.Call, limiter *Limiter, who Who) {
 	c.Meter(func(bodyBytes int) { limiter.Charge(&who, bodyBytes) })
 }
 
@@ -196,7 +196,7 @@ var (
 // Collect reports the rate limit metrics.
 func (l *Limits) Collect(s *metrics.Scrape) {
 	s.Send(limitHeld, int64(l.Delayed.Len()))
-	for _, limiter := range []*limit.Limiter{l.Send, l.Consume, l.Query} {
+	for _, limiter := range []*Limiter{l.Send, l.Consume, l.Query} {
 		for rule, n := range limiter.Exceeded() {
 			s.Send(limitExceeded, n, limiter.Key(), rule)
 		}

@@ -14,12 +14,12 @@ import (
 
 	"golang.org/x/net/http2/hpack"
 
-	"rocketd/internal/tools/toolkeys"
 	"rocketd/remoting"
+	"rocketd/tools/adminclient"
 )
 
 var credentials = sync.OnceValue(func() remoting.Credentials {
-	found, _ := toolkeys.Read(os.Getenv) // main has already reported the error
+	found, _ := adminclient.ReadCredentials(os.Getenv) // main has already reported the error
 	return found
 })
 

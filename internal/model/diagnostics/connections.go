@@ -79,7 +79,7 @@ func TLSFailure(err error) (cause, reason string) {
 	return CauseTLSHandshake, "the TLS handshake failed"
 }
 
-// PeerConn is an accepted HA or Raft connection. Package link implements it.
+// PeerConn is an accepted HA or Raft connection. Package innerlink implements it.
 type PeerConn interface {
 	// RejectPeer records why the connection is closed. It reports whether the first bytes can be those of a slave or
 	// voter. reason must not quote the peer.

@@ -198,7 +198,7 @@ func convertAccounts(c *conversion) error {
 	return c.stageAccounts(list)
 }
 
-// stageAccounts lets package access encrypt the passwords. It works in memory, so that no clear text reaches the disk.
+// stageAccounts lets package auth encrypt the passwords. It works in memory, so that no clear text reaches the disk.
 func (c *conversion) stageAccounts(list accountList) error {
 	memory := vfs.NewMem()
 	text, err := fastjson.Marshal(list)

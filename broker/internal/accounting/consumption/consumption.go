@@ -15,9 +15,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/stats"
-	"rocketd/broker/session"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -54,8 +54,8 @@ type Deps struct {
 	Topics     *metadata.Topics
 	Groups     *metadata.Groups
 	Offsets    *metadata.Offsets
-	Consumers  *session.Consumers
-	Locks      *session.QueueLock
+	Consumers  *clients.Consumers
+	Locks      *clients.QueueLock
 	Stats      *stats.Stats
 
 	Popped           func(pop.Queue) (Popped, bool)
@@ -143,7 +143,7 @@ func withAges(s diagnostics.Streak, nowMs int64) diagnostics.Streak {
 }
 
 // Left records that a member has left its group: cleanly if it unregistered. c is empty after a heartbeat timeout.
-func (o *Observer) Left(group string, c session.Client, cleanly bool) {
+func (o *Observer) Left(group string, c clients.Client, cleanly bool) {
 	_, othersRemain := o.Consumers.Group(group)
 	nowMs := o.nowMs()
 	var left diagnostics.Departure
@@ -180,9 +180,9 @@ func (o *Observer) offsetsOf(group string) (all []diagnostics.QueueProgress) {
 
 // WhyRepeated returns the likely cause of a pull from an earlier offset, and the client that has caused it. The puller is
 // empty if it is not a member.
-func (o *Observer) WhyRepeated(q pop.Queue, puller session.Client, from, next int64) (cause, clientID string) {
+func (o *Observer) WhyRepeated(q pop.Queue, puller clients.Client, from, next int64) (cause, clientID string) {
 	var e events
-	var newest session.Client
+	var newest clients.Client
 	members, nowMs, shared := o.members(q.Group), o.nowMs(), false
 	for _, c := range members {
 		if c.SinceMs >= newest.SinceMs {
@@ -208,7 +208,7 @@ func (o *Observer) WhyRepeated(q pop.Queue, puller session.Client, from, next in
 	return diagnostics.RedeliveredByPull, puller.ClientID
 }
 
-func (o *Observer) members(group string) []session.Client {
+func (o *Observer) members(group string) []clients.Client {
 	if info, ok := o.Consumers.Group(group); ok {
 		return info.Channels()
 	}
@@ -296,7 +296,7 @@ func (s *survey) addEvents() {
 	}
 }
 
-func (s *survey) addMembers(g *diagnostics.GroupProgress, members []session.Client) {
+func (s *survey) addMembers(g *diagnostics.GroupProgress, members []clients.Client) {
 	byModel := map[string]string{}
 	for _, c := range members {
 		g.ConnectedMs, byModel[c.MessageModel] = max(g.ConnectedMs, s.atMs-c.SinceMs), c.ClientID

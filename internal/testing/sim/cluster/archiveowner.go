@@ -24,12 +24,12 @@ import (
 
 	"rocketd/broker"
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
 	"rocketd/protocol/message"
 	"rocketd/store"
 	"rocketd/store/archive"
+	"rocketd/store/layout"
 	"rocketd/store/restore"
 )
 
@@ -242,7 +242,7 @@ func (f *fault) restoreDrill() {
 
 // requireRestoreMark fails a step of a restore if a kill at that step would leave a store that starts.
 func (o *outsider) requireRestoreMark(op vfs.Op) error {
-	if (op.Kind == "write" || op.Kind == "rename") && restoremark.Check(o.files, storeDir) == nil {
+	if (op.Kind == "write" || op.Kind == "rename") && layout.CheckRestore(o.files, storeDir) == nil {
 		return errors.New("the incomplete store has no marker")
 	}
 	return nil

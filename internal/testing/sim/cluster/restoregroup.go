@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/storage/restoremark"
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/history"
+	"rocketd/store/layout"
 )
 
 const (
@@ -28,7 +28,7 @@ func (f *fault) restoreGroup() {
 	f.parallel(g.slaves(), (*host).stop)
 	f.parallel(g.replicas, (*host).stop)
 	backup := g.master.disk.files.Clone()
-	if err := errors.Join(restoremark.Set(backup, storeDir), vfs.RemoveAll(backup, storeDir+"/election"), restoremark.Clear(backup, storeDir)); err != nil {
+	if err := errors.Join(layout.BeginRestore(backup, storeDir), vfs.RemoveAll(backup, storeDir+"/election"), layout.FinishRestore(backup, storeDir)); err != nil {
 		f.violate(setup, "the backup of %s: %v", g.master.name, err)
 	}
 	for _, h := range g.replicas {
