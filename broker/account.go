@@ -193,7 +193,7 @@ func (b *Broker) newAuth(cfg *Config, accounts *auth.Accounts) *authadmin.Servic
 	}
 	return &authadmin.Service{
 		Accounts: accounts, Guard: g, Authenticate: cfg.AuthenticationEnabled, ConfiguredPasswords: cfg.configuredPasswords(),
-		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.ToldAddr, Log: b.log,
+		PlainFiles: files, MigratePlain: cfg.migratesPlainACL(), BrokerName: cfg.BrokerName, BrokerAddr: b.AdvertisedAddr, Log: b.log,
 		InitAuthenticationUser: cfg.InitAuthenticationUser,
 		FollowsMaster:          func() bool { return !b.IsMaster() },
 		SignedByReplica: func(ctx context.Context, c *remoting.Call) (bool, error) {

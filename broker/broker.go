@@ -307,7 +307,7 @@ func (d Deps) withDefaults() Deps {
 // storeHost returns the address that is written into stored messages and offset message ids. It must be an IP address,
 // so the machine's address is used if the advertised address is a host name.
 func storeHost(cfg *Config, host Host) netip.AddrPort {
-	name, port, _ := net.SplitHostPort(cfg.ToldAddr())
+	name, port, _ := net.SplitHostPort(cfg.AdvertisedAddr())
 	ip, err := netip.ParseAddr(name)
 	if err != nil {
 		ip, err = netip.ParseAddr(host.IP)
@@ -361,7 +361,7 @@ func (b *Broker) onArrival(a store.Arrival) {
 func (b *Broker) nowMs() int64 { return b.clock.Now().UnixMilli() }
 
 // serveAddr returns the address that is advertised to clients and NameServers.
-func (b *Broker) serveAddr() string { return b.cfg.Load().ToldAddr() }
+func (b *Broker) serveAddr() string { return b.cfg.Load().AdvertisedAddr() }
 
 func listenError(key string, addr string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {

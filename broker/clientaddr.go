@@ -29,8 +29,8 @@ func (h Host) networks() (networks []registrar.Network) {
 	return networks
 }
 
-// ToldAddr returns the default address that is advertised to clients and registered with the NameServers.
-func (c *Config) ToldAddr() string {
+// AdvertisedAddr returns the default address that is advertised to clients and registered with the NameServers.
+func (c *Config) AdvertisedAddr() string {
 	if addr, _, err := registrar.ParseBrokerAddr(c.BrokerAddr, c.ListenPort); err == nil && addr != "" {
 		return addr
 	}

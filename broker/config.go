@@ -230,7 +230,7 @@ func (c Config) withHost(h Host) Config {
 		c.BrokerIP1 = "127.0.0.1"
 	}
 	if c.BrokerIP2 == "" {
-		c.BrokerIP2, _, _ = net.SplitHostPort(c.ToldAddr())
+		c.BrokerIP2, _, _ = net.SplitHostPort(c.AdvertisedAddr())
 	}
 	if c.HAListenPort == 0 {
 		c.HAListenPort = c.ListenPort + 1

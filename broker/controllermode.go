@@ -154,7 +154,7 @@ func newControlledMember(cfg Config, deps Deps) (*Member, error) {
 func (c *Config) controllerClientSettings() controllerclient.Settings {
 	millis := func(ms int64) time.Duration { return period(int32(min(max(ms, 0), math.MaxInt32))) }
 	return controllerclient.Settings{
-		Addr: c.ToldAddr(), Priority: c.BrokerElectionPriority,
+		Addr: c.AdvertisedAddr(), Priority: c.BrokerElectionPriority,
 		HeartbeatInterval: period(c.BrokerHeartbeatInterval), HeartbeatTimeout: millis(c.ControllerHeartbeatTimeoutMs),
 		PollInterval: millis(c.SyncBrokerMetadataPeriod), ProbeInterval: millis(c.SyncControllerMetadataPeriod),
 	}

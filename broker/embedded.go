@@ -24,8 +24,8 @@ func (b *Broker) Name() string { return b.cfg.Load().BrokerName }
 // IsMaster reports whether messages can be sent to this Broker.
 func (b *Broker) IsMaster() bool { return b.replication.AcceptsWrites() }
 
-// ToldAddr returns the advertised address that this Broker registers with the NameServers.
-func (b *Broker) ToldAddr() string { return b.cfg.Load().ToldAddr() }
+// AdvertisedAddr returns the advertised address that this Broker registers with the NameServers.
+func (b *Broker) AdvertisedAddr() string { return b.cfg.Load().AdvertisedAddr() }
 
 // NameServers returns the addresses of the NameServers that this Broker registers with.
 func (b *Broker) NameServers() []string { return b.registrar.Addrs() }
@@ -56,7 +56,7 @@ func (m *Member) Group(name string) (*protocol.GroupConfig, bool) {
 }
 func (m *Member) Name() string                     { return m.current.Load().Name() }
 func (m *Member) IsMaster() bool                   { return m.current.Load().IsMaster() }
-func (m *Member) ToldAddr() string                 { return m.current.Load().ToldAddr() }
+func (m *Member) AdvertisedAddr() string           { return m.current.Load().AdvertisedAddr() }
 func (m *Member) NameServers() []string            { return m.withMetadata().NameServers() }
 func (m *Member) HostFor(client netip.Addr) string { return m.current.Load().HostFor(client) }
 func (m *Member) Guard() *auth.Guard               { return m.withMetadata().Guard() }

@@ -193,7 +193,7 @@ func TestASlaveDoesNotRecordItsEpochsInAnotherStore(t *testing.T) {
 		g := newControlledGroup(t, 2)
 		slave := g.members[1]
 		lineage := filepath.Join(slave.dir, "election", "lineage.json")
-		other := election.EpochFile{Log: election.ControllerLog, End: 1 << 30, History: election.Epochs{{Reign: 7}}}
+		other := election.EpochFile{Log: election.ControllerLog, End: 1 << 30, History: election.Epochs{{Epoch: 7}}}
 		require.NoError(t, os.Rename(slave.dir, filepath.Join(t.TempDir(), "hidden")))
 		require.NoError(t, os.MkdirAll(filepath.Dir(lineage), 0o755))
 		require.NoError(t, other.Save(vfs.OS, lineage))

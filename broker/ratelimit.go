@@ -48,7 +48,7 @@ func (b *Broker) newLimits(cfg *Config) *ratelimit.Limits {
 	internal, _ := cfg.internalCredentials() // Validate reports the error
 	l := ratelimit.New(ratelimit.Deps{
 		Clock: b.clock, Log: b.log, Internal: internal, Alternate: cfg.alternateCredentials(),
-		Exempt: func(addr netip.Addr) bool { return b.cfg.Load().Door.Unlimited(addr) },
+		Exempt: func(addr netip.Addr) bool { return b.cfg.Load().ConnLimiter.Unlimited(addr) },
 		Throttled: func(group, topic, reason string) {
 			if group != "" && !message.IsSystemGroup(group) { // the request is only delayed, so it is not logged
 				b.deps.rejections.Record(diagnostics.Event{

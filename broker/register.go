@@ -95,7 +95,7 @@ func (c *DiscoverySettings) discovery() registrar.Discovery {
 func (c *Config) registrarSettings() *registrar.Settings {
 	return &registrar.Settings{
 		Cluster: c.BrokerClusterName, Name: c.BrokerName, ID: c.BrokerID, Permission: c.BrokerPermission, HAAddr: c.haAddr(),
-		Addresses: registrar.Addresses{Addr: c.ToldAddr(), IP: c.BrokerIP1, BrokerAddr: c.BrokerAddr, Port: c.ListenPort},
+		Addresses: registrar.Addresses{Addr: c.AdvertisedAddr(), IP: c.BrokerIP1, BrokerAddr: c.BrokerAddr, Port: c.ListenPort},
 		Discovery: c.discovery(),
 		Period:    time.Duration(min(max(c.RegisterNameServerPeriod, 10_000), 60_000)) * time.Millisecond,
 		Timeout:   time.Duration(c.RegisterBrokerTimeoutMills) * time.Millisecond,

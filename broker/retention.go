@@ -126,10 +126,10 @@ func (b *Broker) newArchive(cfg *Config) (_ *archive.Archive, err error) {
 		Root: cfg.StorePathRootDir, Dir: dir, Location: dir, Explicit: cfg.ArchiveURL != "",
 		Times:      archive.Times{ReservedHours: cfg.ArchiveReservedTime, UnconsumedHours: cfg.ArchiveUnconsumedTime},
 		CacheBytes: cmp.Or(cfg.ArchiveCacheBytes, defaultArchiveSettings().ArchiveCacheBytes),
-		Addr:       cfg.ToldAddr(), Endpoint: bucket.Endpoint, UploadInterval: time.Duration(cfg.ArchiveUploadIntervalSeconds) * time.Second,
+		Addr:       cfg.AdvertisedAddr(), Endpoint: bucket.Endpoint, UploadInterval: time.Duration(cfg.ArchiveUploadIntervalSeconds) * time.Second,
 	}
 	if settings.Explicit {
-		settings.ReplicaTag = strings.NewReplacer(":", "_", "[", "", "]", "").Replace(cfg.ToldAddr())
+		settings.ReplicaTag = strings.NewReplacer(":", "_", "[", "", "]", "").Replace(cfg.AdvertisedAddr())
 	}
 	if bucket.Name != "" {
 		if b.deps.OpenBucket == nil {

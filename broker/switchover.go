@@ -102,7 +102,7 @@ func (b *Broker) awaitSuccessor(ctx context.Context) {
 	defer cancel()
 	for listed := true; listed && ctx.Err() == nil; {
 		members, _ := b.cluster.AllMembers(ctx) // without a NameServer there is nothing to wait for
-		listed = members[0] == b.ToldAddr()
+		listed = members[0] == b.AdvertisedAddr()
 		run.Sleep(ctx, b.clock, pollInterval) // also after the last poll: the other NameServers may be a little behind
 	}
 }

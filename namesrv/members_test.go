@@ -63,7 +63,7 @@ func (l *listening) next(want ...string) {
 		select {
 		case one := <-l.notifications:
 			got = append(got, one)
-		case <-time.After(remotingtest.Patience):
+		case <-time.After(remotingtest.WaitTimeout):
 			l.t.Fatalf("got the notifications %q, want %q", got, want)
 		}
 	}

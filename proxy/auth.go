@@ -89,7 +89,7 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 		}
 		return err
 	}
-	err = guard.Audit.Refuse(auth.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
+	err = guard.Audit.Reject(auth.Attempt{User: claimed, Recognised: who.user != "", From: who.conn.Remote, Request: name}, err)
 	if denied, ok := errors.AsType[*protocol.Error](err); ok {
 		who.denial = diagnostics.DenialOf(err)
 		return reject(v2.Code_UNAUTHORIZED, "%s", denied.Remark)

@@ -139,7 +139,7 @@ type Broker interface {
 	Group(name string) (*protocol.GroupConfig, bool)
 	Name() string
 	IsMaster() bool
-	ToldAddr() string // the address that the Broker registers with the NameServers
+	AdvertisedAddr() string // the address that the Broker registers with the NameServers
 	NameServers() []string
 	Guard() *auth.Guard
 	HostFor(client netip.Addr) string // the host at which that client can reach the Broker

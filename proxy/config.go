@@ -144,8 +144,8 @@ type Config struct {
 
 	// TLS holds the process-wide TLS mode, versions and cipher suites, which Java also reads from system properties.
 	TLS certs.TLSConfig
-	// Door is the connection limiter of the Broker in this process, or nil if there is no such Broker.
-	Door *remoting.ConnLimiter
+	// ConnLimiter is that of the Broker in this process, or nil if there is no such Broker.
+	ConnLimiter *remoting.ConnLimiter
 }
 
 // DefaultConfig returns the defaults, which are those of Java 5.5.0.
@@ -240,8 +240,8 @@ func (c *Config) liteLimiter() *rate.Limiter {
 
 // connLimiter returns the connection limiter of the Broker in this process, or a new one.
 func (c *Config) connLimiter() (*remoting.ConnLimiter, error) {
-	if c.Door != nil {
-		return c.Door, nil
+	if c.ConnLimiter != nil {
+		return c.ConnLimiter, nil
 	}
 	server := remoting.DefaultServerConfig()
 	server.MaxConnections, server.MaxConnectionsPerAddress = c.MaxConnections, c.MaxConnectionsPerAddress
@@ -250,7 +250,7 @@ func (c *Config) connLimiter() (*remoting.ConnLimiter, error) {
 		return nil, err
 	}
 	server.ApplyConnLimits()
-	return server.Door, nil
+	return server.ConnLimiter, nil
 }
 
 // tlsServer returns the TLS settings of the gRPC ports, or nil if TLS is disabled.

@@ -58,7 +58,7 @@ func withScriptedCluster(t *testing.T, test func(*testing.T, *scriptedCluster)) 
 		t.Cleanup(func() { _ = c.Close(); time.Sleep(time.Minute) })
 		limits := remoting.DefaultServerConfig()
 		limits.ApplyConnLimits()
-		c.limiter = limits.Door
+		c.limiter = limits.ConnLimiter
 		c.relay = relaying.New(relaying.Config{
 			Cluster: c.Cluster, Guard: noGuard, Clock: clockwork.NewRealClock(), CheckSend: func(context.Context, string, string) error { return nil },
 			Limiter: c.limiter, Rejections: c.rejections,

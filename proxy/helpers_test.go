@@ -65,7 +65,7 @@ func advance(srv *rmqtest.Server, d time.Duration) {
 // serveLocal starts a Proxy in local mode, with the settings of grpctest.Serve.
 func serveLocal(t *testing.T, srv *rmqtest.Server) (endpoint string) {
 	cfg, broker := proxy.DefaultConfig(), testparts.Of(srv).Broker
-	cfg.EnableTopicMessageTypeCheck, cfg.Door = false, broker.Config().Door
+	cfg.EnableTopicMessageTypeCheck, cfg.ConnLimiter = false, broker.Config().ConnLimiter
 	endpoint, _ = runProxy(t, srv, proxy.Deps{Brokers: localBroker(srv), Guard: broker.Guard}, cfg)
 	return endpoint
 }

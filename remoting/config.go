@@ -74,8 +74,8 @@ type ServerConfig struct {
 	// TLS configures connections of clients that use TLS. If it is nil, such connections are closed.
 	TLS *certs.Server
 
-	// Door is the connection limiter, which several ports may share. If nil, the server creates its own limiter.
-	Door *ConnLimiter
+	// ConnLimiter may be shared by several ports. If nil, the server creates its own limiter.
+	ConnLimiter *ConnLimiter
 }
 
 // DefaultServerConfig returns Java's defaults where Java has the key.

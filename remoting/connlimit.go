@@ -42,13 +42,13 @@ func (c *ServerConfig) connLimits() (*connLimits, error) {
 	return &connLimits{c.MaxConnections, c.MaxConnectionsPerAddress, unlimited, balancers}, err
 }
 
-// ApplyConnLimits applies the connection limits to c.Door, creating the limiter if needed. Open connections stay open.
+// ApplyConnLimits applies the connection limits to c.ConnLimiter, creating the limiter if needed. Open connections stay open.
 func (c *ServerConfig) ApplyConnLimits() {
-	if c.Door == nil {
-		c.Door = &ConnLimiter{byAddress: map[netip.Addr]int32{}}
+	if c.ConnLimiter == nil {
+		c.ConnLimiter = &ConnLimiter{byAddress: map[netip.Addr]int32{}}
 	}
 	rules, _ := c.connLimits() // the configuration was validated before, so this cannot fail
-	c.Door.rules.Store(rules)
+	c.ConnLimiter.rules.Store(rules)
 }
 
 // Unlimited reports whether an address is in serverUnlimitedAddresses.

@@ -50,8 +50,8 @@ func newLimiterFixture(t *testing.T, change func(*ServerConfig)) *limiterFixture
 	})
 	t.Cleanup(func() {
 		p.awaitOpen(0)
-		require.Zero(t, p.server.cfg.Door.total)
-		require.Empty(t, p.server.cfg.Door.byAddress)
+		require.Zero(t, p.server.cfg.ConnLimiter.total)
+		require.Empty(t, p.server.cfg.ConnLimiter.byAddress)
 	})
 	return p
 }
@@ -145,7 +145,7 @@ func TestConnectionLimitsInTotalAndPerAddress(t *testing.T) {
 	require.NotEmpty(t, who(p.connect("10.0.0.1", lineFor("10.1.0.2"))))
 	require.NotEmpty(t, who(p.connect("10.0.0.1", lineFor("10.1.0.3"))), "the balancer's own address does not count")
 	p.connect("10.1.0.4", "").ExpectClosed()
-	require.EqualValues(t, 3, p.server.cfg.Door.rejected.Load())
+	require.EqualValues(t, 3, p.server.cfg.ConnLimiter.rejected.Load())
 
 	first.Close()
 	p.awaitOpen(2)

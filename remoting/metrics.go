@@ -47,7 +47,7 @@ func (s *Server) newCollector() prometheus.Collector {
 	return collectors{
 		metrics.Value("rocketd_remoting_connections", "Open remoting connections.", s.open.Load),
 		metrics.Value("rocketd_remoting_connections_opened_total", "Connections accepted.", s.counts.opened.Load),
-		metrics.Value("rocketd_remoting_connections_rejected_total", "Connections rejected by a connection limit.", s.cfg.Door.rejected.Load),
+		metrics.Value("rocketd_remoting_connections_rejected_total", "Connections rejected by a connection limit.", s.cfg.ConnLimiter.rejected.Load),
 		metrics.Value("rocketd_remoting_bad_frames_total", "Connections closed because of an invalid frame or an unsupported protocol.", s.counts.badFrames.Load),
 		metrics.Value("rocketd_remoting_connections_expired_total", "Connections closed after an idle, read or write timeout.", s.counts.expired.Load),
 		metrics.Value("rocketd_remoting_read_stalls_total", "Times that reading from a connection was paused because too many bytes were pending (backpressure).", s.counts.stalls.Load),

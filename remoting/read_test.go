@@ -426,7 +426,7 @@ func FuzzConnection(f *testing.F) {
 		client, server := remotingtest.Pipe()
 		w := newMonitor()
 		done := make(chan struct{})
-		slot, _ := s.cfg.Door.Acquire(server)
+		slot, _ := s.cfg.ConnLimiter.Acquire(server)
 		go func() { newConn(s.shared, server, slot, w).run(); close(done) }()
 		_, _ = client.Write(data)
 		_ = client.Close()

@@ -34,7 +34,7 @@ type Server struct {
 
 // NewServer returns a server that Serve starts.
 func NewServer(cfg ServerConfig, mux *Mux, log zerolog.Logger, hooks Hooks) *Server {
-	if cfg.Door == nil {
+	if cfg.ConnLimiter == nil {
 		cfg.ApplyConnLimits()
 	}
 	s := &Server{cfg: cfg}
@@ -126,7 +126,7 @@ func (s *Server) admit(nc net.Conn, w *monitor) {
 	var err error
 	if h, ok := nc.(*handedOver); ok {
 		nc, slot = h.Conn, h.slot
-	} else if slot, err = s.cfg.Door.Acquire(nc); err != nil {
+	} else if slot, err = s.cfg.ConnLimiter.Acquire(nc); err != nil {
 		s.reject(nc, addrText(nc.RemoteAddr()), diagnostics.CauseConnLimit, err.Error(), nil)
 		_ = nc.Close() // nothing has been written yet
 		return

@@ -20,7 +20,7 @@ import (
 // because a message's store host must be an IP address.
 func (p *process) brokerHost(cfg *broker.Config) broker.Host {
 	host := thisHost()
-	name, _, _ := net.SplitHostPort(cfg.ToldAddr())
+	name, _, _ := net.SplitHostPort(cfg.AdvertisedAddr())
 	if _, err := netip.ParseAddr(name); err == nil || name == "" {
 		return host
 	}
@@ -40,7 +40,7 @@ func (p *process) brokerHost(cfg *broker.Config) broker.Host {
 // addressAdvice returns a hint if some clients cannot reach the Broker's advertised address, with the key that fixes
 // it. It returns "" if the operator has set brokerAddr, or if hostIP shows that the machine has no network.
 func addressAdvice(cfg *broker.Config, hostIP string, container bool) string {
-	advertised := cfg.ToldAddr()
+	advertised := cfg.AdvertisedAddr()
 	switch {
 	case cfg.BrokerAddr != "" || broker.IsLocal(net.JoinHostPort(hostIP, "0")):
 		return ""

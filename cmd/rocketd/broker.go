@@ -292,7 +292,7 @@ func (p *process) startBroker(g *run.Group, b brokerServer) {
 		case <-ctx.Done():
 		case <-b.Ready():
 			c := b.Config()
-			line := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=%s", c.BrokerName, c.ToldAddr(), p.serialize)
+			line := fmt.Sprintf("The broker[%s, %s] boot success. serializeType=%s", c.BrokerName, c.AdvertisedAddr(), p.serialize)
 			if c.NamesrvAddr != "" {
 				line += " and name server is " + c.NamesrvAddr
 			}

@@ -131,7 +131,7 @@ func sendTestAlert(ctx context.Context, file string) error {
 	}
 	sender := webhook.New(webhook.Config{
 		URL: cfg.ConsoleWebhookURL, Format: cfg.ConsoleWebhookFormat, Secret: cfg.ConsoleWebhookSecret,
-		Cluster: cfg.BrokerClusterName, Source: cfg.ToldAddr(), ConsoleURL: alertLink(&cfg),
+		Cluster: cfg.BrokerClusterName, Source: cfg.AdvertisedAddr(), ConsoleURL: alertLink(&cfg),
 	}, clockwork.NewRealClock(), zerolog.Nop())
 	if err = sender.Test(ctx, "This is a test alert. No action is needed."); err != nil {
 		return errors.New(i18n.English.Text(err.Error())) // the receiver's text may contain terminal controls

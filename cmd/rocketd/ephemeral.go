@@ -100,7 +100,7 @@ func (f *fixture) report(ctx context.Context, b brokerServer) error {
 	const timeout = 10 * time.Second
 	for began := time.Now(); ctx.Err() == nil; run.Sleep(ctx, clockwork.NewRealClock(), readyPollInterval) {
 		if err := b.CheckReady(); err == nil {
-			f.BrokerAddr = b.Config().ToldAddr()
+			f.BrokerAddr = b.Config().AdvertisedAddr()
 			line, err := fastjson.Marshal(f)
 			if err == nil {
 				_, err = fmt.Printf("%s\n", line)

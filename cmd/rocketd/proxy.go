@@ -181,7 +181,7 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 	}
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.AccessConfig, b.Config())
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.ExporterConfig, b.Config())
-	cfg.TLS, cfg.Door = b.Config().TLSConfig, b.Config().Door
+	cfg.TLS, cfg.ConnLimiter = b.Config().TLSConfig, b.Config().ConnLimiter
 	if cfg.MaxConnections != defaultProxyConfig().MaxConnections || cfg.MaxConnectionsPerAddress != 0 || cfg.ProxyProtocolTrustedAddresses != "" {
 		p.warn("serverMaxConnections, serverMaxConnectionsPerAddress and proxyProtocolTrustedAddresses in rmq-proxy.json have no effect: set them in broker.conf")
 	}

@@ -105,7 +105,7 @@ func TestANameServerVotesForSeveralGroups(t *testing.T) {
 		two, _ := c.broker(list, 2)
 		testkit.Eventually(t, one.Leads, "the first Broker is elected")
 		state := one.State()
-		state.Reign, state.InSync = 1, []election.Replica{{Broker: 1, Log: 1}, {Broker: 2, Log: 2}}
+		state.Epoch, state.InSync = 1, []election.Replica{{Broker: 1, Log: 1}, {Broker: 2, Log: 2}}
 		testkit.Eventually(t, func() bool { return two.Votes() && one.Change(state) == nil }, "both are in sync")
 		stop()
 		testkit.Eventually(t, two.Leads, "the second Broker is elected")

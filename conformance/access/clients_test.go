@@ -74,7 +74,7 @@ func sendAndConsume(t *testing.T, c *target.Cluster) {
 	select {
 	case body := <-got:
 		require.Equal(t, "from the-shop", body)
-	case <-time.After(target.Patience):
+	case <-time.After(target.WaitTimeout):
 		t.Fatal("timed out waiting for the message")
 	}
 }

@@ -87,7 +87,7 @@ func maySend(t *testing.T, c *target.Cluster, by string) bool {
 
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	require.Eventually(t, cond, target.Patience, 50*time.Millisecond, what)
+	require.Eventually(t, cond, target.WaitTimeout, 50*time.Millisecond, what)
 }
 
 func hasLogged(c *target.Cluster, file, text string) func() bool {

@@ -44,7 +44,7 @@ func (d *deployment) request(s *server, code int32, header fields, body []byte) 
 	for name, value := range header {
 		req.SetField(name, value)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	resp, err := d.admin.Call(ctx, s.addr(0), req)
 	if err == nil && resp.Code != protocol.Success {
@@ -65,7 +65,7 @@ func poll(timeout time.Duration, done func() bool) bool {
 
 // update changes metadata on the master. It repeats a request whose replication timed out, as the response advises.
 func (d *deployment) update(code int32, header fields, body []byte) (err error) {
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		var resp *protocol.Command
 		resp, err = d.request(d.brokers[0], code, header, body)
 		return resp == nil || resp.Code != protocol.FlushSlaveTimeout
@@ -82,7 +82,7 @@ func (d *deployment) createTopic(name, messageType string, queues int) error {
 	if err != nil {
 		return err
 	}
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		_, err = d.request(d.names, protocol.GetRouteInfoByTopic, fields{"topic": name}, nil)
 		return err == nil
 	})
@@ -130,7 +130,7 @@ func (d *deployment) awaitMaster() (master *server, err error) {
 		}
 		return target.MasterOf([]*target.Server{{Addr: master.addr(0)}}, len(d.brokers)-1) != nil
 	}
-	if !poll(target.Patience, healthy) {
+	if !poll(target.WaitTimeout, healthy) {
 		return nil, errors.New("timed out waiting for a master with all slaves in sync")
 	}
 	return master, nil
@@ -173,7 +173,7 @@ func (d *deployment) electMaster() error {
 	}
 	line := fmt.Sprintf("--strict electMaster -n %s -a %s -c %s -bn %s -b %d", d.names.addr(0), via.addr(0), clusterName, brokerName, successor.id)
 	var out strings.Builder
-	if mqadmin.Main(strings.Fields(line), &out, &out, os.Getenv) != 0 || !poll(patience, func() bool { return d.master() == successor }) {
+	if mqadmin.Main(strings.Fields(line), &out, &out, os.Getenv) != 0 || !poll(waitTimeout, func() bool { return d.master() == successor }) {
 		return fmt.Errorf("electMaster did not move the master: %s", &out)
 	}
 	return nil

@@ -46,7 +46,7 @@ func (b *bodyTopic) sendAll(c *cell, compression string) {
 			p, err := c.withClient(sender, "from-"+sender.id).tryStartProducer(options, nil)
 			c.setUp(err)
 			for key, body := range own {
-				poll(patience, func() bool { // the sender's JVM may not have been warmed up
+				poll(waitTimeout, func() bool { // the sender's JVM may not have been warmed up
 					err = p.trySend(key, fields{"body": body})
 					return err == nil
 				})

@@ -22,7 +22,7 @@ import (
 const (
 	// patience bounds each wait. It covers a route update, a heartbeat and a rebalance in sequence (30, 30 and 20 s), and
 	// the invisible time of a gRPC push consumer (60 s).
-	patience = 90 * time.Second
+	waitTimeout = 90 * time.Second
 	// requestTimeout replaces the clients' default of 3 s, which twelve clients that start together can exceed.
 	requestTimeout = 15 * time.Second
 	// invisibleTime is that of simple consumers.
@@ -99,7 +99,7 @@ func (c *cell) start(verb string, options fields, callback func(fields) string) 
 		f["key"] = strings.TrimSpace(f["key"]) // the Go remoting client ends each key with a space
 		return callback(f)
 	})
-	_, err = d.Call(verb, command.with(options), patience)
+	_, err = d.Call(verb, command.with(options), waitTimeout)
 	if err == nil && c.client.scope == perRun {
 		c.open.Store(name, d)
 	}
@@ -125,7 +125,7 @@ func defaultMessage(key string) fields {
 
 func (p producer) call(key string, options fields) (string, error) {
 	command := defaultMessage(key).with(fields{"name": p.name, "topic": p.cell.topic, "mode": "sync"}).with(options)
-	return p.driver.Call("send", command, cmp.Or(options.duration("timeout"), patience))
+	return p.driver.Call("send", command, cmp.Or(options.duration("timeout"), waitTimeout))
 }
 
 func (p producer) trySend(key string, options fields) error {
@@ -213,7 +213,7 @@ func (c *consumer) consumed() []string {
 // missing waits for the messages, and returns the keys of those that were not consumed.
 func (c *consumer) missing(keys ...string) []string {
 	keys = slices.Clone(keys)
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return c.message(key) != nil })
 		return len(keys) == 0
 	})

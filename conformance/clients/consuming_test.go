@@ -34,7 +34,7 @@ func broadcasting(c *cell) {
 	members := []*consumer{c.startConsumer(fields{"kind": "broadcast"}, nil), c.startConsumer(fields{"kind": "broadcast"}, nil)}
 	p := c.startProducer(nil)
 	// ons-client and the C++ client start at the end of the queue, some time after their start has returned.
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		p.send("probe", nil)
 		return !slices.ContainsFunc(members, func(m *consumer) bool { return m.message("probe") == nil })
 	})
@@ -63,8 +63,8 @@ func deadLetter(c *cell) {
 	c.createTopic("NORMAL", 1)
 	got := c.startConsumer(fields{"retries": "1"}, func(string, int) bool { return false })
 	c.startProducer(nil).send("failing", nil)
-	c.check("the message is retried", poll(patience, func() bool { return got.attemptsOf("failing") > 1 }))
-	c.check("the dead-letter queue has the message", poll(patience, func() bool { return c.servers.stored("%DLQ%"+c.group(), 0) == 1 }))
+	c.check("the message is retried", poll(waitTimeout, func() bool { return got.attemptsOf("failing") > 1 }))
+	c.check("the dead-letter queue has the message", poll(waitTimeout, func() bool { return c.servers.stored("%DLQ%"+c.group(), 0) == 1 }))
 	time.Sleep(quietPeriod)
 	c.check("the retry limit applies", got.attemptsOf("failing") <= 2, got.attemptsOf("failing"))
 }
@@ -77,7 +77,7 @@ func slowListener(c *cell) {
 		return true
 	})
 	c.startProducer(nil).send("slow", nil)
-	c.check("the listener is called", poll(patience, func() bool { return got.attemptsOf("slow") > 0 }))
+	c.check("the listener is called", poll(waitTimeout, func() bool { return got.attemptsOf("slow") > 0 }))
 	got.awaitOnly("slow")
 	c.check("the message is delivered once", got.attemptsOf("slow") == 1, got.attemptsOf("slow"))
 }

@@ -66,7 +66,7 @@ func (c *cell) traffic(p producer, got *consumer, options fields) (acknowledged 
 	<-c.disruption.begun
 	var sent, recovered int
 	var err error
-	for deadline := time.Now().Add(patience); recovered < sendsAfterDisruption && time.Now().Before(deadline); sent++ {
+	for deadline := time.Now().Add(waitTimeout); recovered < sendsAfterDisruption && time.Now().Before(deadline); sent++ {
 		key := fmt.Sprintf("%04d", sent)
 		if err = p.trySend(key, options); errors.Is(err, drivers.ErrHung) || errors.Is(err, drivers.ErrExited) {
 			break
@@ -76,7 +76,7 @@ func (c *cell) traffic(p producer, got *consumer, options fields) (acknowledged 
 		}
 		switch {
 		case !c.disruption.hasEnded():
-			deadline = time.Now().Add(patience)
+			deadline = time.Now().Add(waitTimeout)
 		case err == nil:
 			recovered++
 		default:
@@ -130,7 +130,7 @@ func orderedTraffic(c *cell) {
 
 // across makes a call whose callback waits for the disruption. The call must return within the timeout after it.
 func (c *cell) across(timeout time.Duration, call func() error) error {
-	defer time.AfterFunc(patience, c.arrive).Stop() // the other cells continue if the callback never runs
+	defer time.AfterFunc(waitTimeout, c.arrive).Stop() // the other cells continue if the callback never runs
 	done := make(chan error, 2)
 	go func() { done <- call() }()
 	go func() {

@@ -52,7 +52,7 @@ func (s *suiteRun) isTrue(f doctor.Finding, p position) bool {
 // recordFalseAlarms runs once, when all cells of the suite have ended and their clients are still connected. Earlier, its
 // queries could delay a client that another cell uses.
 func (s *suiteRun) recordFalseAlarms(cells []position, results map[position]*result) {
-	a := adminclient.Asker{
+	a := adminclient.Admin{
 		Ctx: s.run.t.Context(), Client: s.servers.admin, Names: []string{s.servers.names.addr(0)},
 		Clock: clockwork.NewRealClock(), Timeout: requestTimeout, Warn: func(error) {}, Fail: func(error) {},
 	}

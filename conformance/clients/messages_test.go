@@ -118,7 +118,7 @@ func (c *cell) startRequester(reply string, l listener) producer {
 	p := c.startProducer(nil)
 	// A Broker can push a reply only after the requester's first heartbeat, which the Go client does not wait for.
 	var err error
-	poll(patience, func() bool {
+	poll(waitTimeout, func() bool {
 		err = p.request("first", reply, requestTimeout)
 		return err == nil
 	})

@@ -116,7 +116,7 @@ func rejectedSends(c *cell) {
 		err = p.trySend("unauthenticated", nil)
 	}
 	c.check("a producer with a wrong password fails", isRejection(err))
-	c.check("only the allowed message is stored", poll(patience, func() bool {
+	c.check("only the allowed message is stored", poll(waitTimeout, func() bool {
 		return c.servers.stored(c.topic, 0) == 1 && c.servers.stored(forbidden, 0) == 0
 	}))
 }

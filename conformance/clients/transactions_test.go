@@ -12,7 +12,7 @@ import (
 const commit, rollback, unknown = "commit", "rollback", "unknown"
 
 // inTransaction has the options of a send whose local transaction may wait for a check.
-var inTransaction = fields{"mode": "transaction", "timeout": millis(2 * patience)}
+var inTransaction = fields{"mode": "transaction", "timeout": millis(2 * waitTimeout)}
 
 // startTransactions starts a consumer and a transactional producer. execute and check get the message key.
 func (c *cell) startTransactions(execute, check func(key string) string) (*consumer, producer) {
@@ -54,7 +54,7 @@ func slowTransaction(whileRunning string) func(*cell) {
 	return func(c *cell) {
 		var checked, committed atomic.Bool
 		execute := func(string) string {
-			c.check("the transaction is checked", poll(patience, checked.Load))
+			c.check("the transaction is checked", poll(waitTimeout, checked.Load))
 			time.Sleep(quietPeriod) // no client reports when the Broker has received the check's result
 			committed.Store(true)
 			return commit

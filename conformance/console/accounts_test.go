@@ -34,7 +34,7 @@ func secured(t *testing.T) securedCluster {
 	t.Cleanup(func() { require.NoError(t, second.Stop()) })
 	home := t.TempDir()
 	require.NoError(t, os.CopyFS(home, fstest.MapFS{"conf/tools.yml": {Data: []byte("accessKey: root\nsecretKey: password-0\n")}}))
-	s.asker = s.connect(nil, remoting.Credentials{AccessKey: "root", SecretKey: "password-0"})
+	s.admin = s.connect(nil, remoting.Credentials{AccessKey: "root", SecretKey: "password-0"})
 	s.logIn("root", "password-0").await("", "2 of 2")
 	return securedCluster{s, home, second.Addr, func() string {
 		text, err := os.ReadFile(filepath.Join(c.Home, "logs/rocketmqlogs/auth_audit.log"))

@@ -38,7 +38,7 @@ var chromium = sync.OnceValues(func() (context.Context, error) {
 		return nil, err
 	}
 	all, end := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(program), chromedp.DisableGPU, chromedp.WSURLReadTimeout(target.Patience), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
+		chromedp.ExecPath(program), chromedp.DisableGPU, chromedp.WSURLReadTimeout(target.WaitTimeout), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("accept-lang", "en"),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
 	ctx, _ := chromedp.NewContext(all)
@@ -62,7 +62,7 @@ func (s *site) newTab() *tab {
 	require.NoError(s.t, err)
 	ctx, closeTab := chromedp.NewContext(browser, chromedp.WithNewWindow(true))
 	require.NoError(s.t, chromedp.Do(ctx))
-	ctx, cancel := context.WithTimeout(ctx, 2*target.Patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*target.WaitTimeout)
 	faults := new(testkit.LogBuffer)
 	s.t.Cleanup(func() { closeTab(); cancel(); require.Empty(s.t, faults.String()) })
 	require.NoError(s.t, chromedp.Listen(ctx, func(event any) {

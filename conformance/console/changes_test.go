@@ -82,7 +82,7 @@ func TestDeadLetters(t *testing.T) {
 
 	s.post("plan", resend+"to=topic&pick=3/0/broker-a").says(200, "a second time").confirm()
 	require.Equal(t, "order-3", s.stored("orders")[6].Keys())
-	s.call(s.asker, protocol.LockBatchMQ, protocol.LockBatch{ConsumerGroup: "billing", ClientID: "one", MQSet: []protocol.MessageQueue{{Topic: "orders", BrokerName: "broker-a"}}})
+	s.call(s.admin, protocol.LockBatchMQ, protocol.LockBatch{ConsumerGroup: "billing", ClientID: "one", MQSet: []protocol.MessageQueue{{Topic: "orders", BrokerName: "broker-a"}}})
 	s.post("plan", resend+"pick=4/0/broker-a&pick=5/0/broker-a").confirm().says(200, "Sent: 0 of 2", "the group consumes in order")
 	s.post("plan", "change=seen&group=billing&which=new").says(200, "Mark 1,002 dead letters").confirm()
 	require.NotContains(t, s.newBrowser().serve().await("", "Highest lag").text, "new dead letter", "another console knows it, too")

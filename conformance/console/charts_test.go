@@ -22,7 +22,7 @@ func (s *site) sample(d time.Duration) {
 	s.advance(d)
 	end := cmp.Or(s.stopped, time.Now()).Add(time.Duration(s.clock.ahead.Load()) - 10*time.Second).Unix()
 	s.until(func() string { return "the Broker's next sample" }, func() bool {
-		h, err := adminclient.Decode[timeseries.History](s.asker.CallBroker(s.broker, adminclient.Request(protocol.GetHistory, timeseries.Query{Seconds: 3600})))
+		h, err := adminclient.Decode[timeseries.History](s.admin.CallBroker(s.broker, adminclient.Request(protocol.GetHistory, timeseries.Query{Seconds: 3600})))
 		return err == nil && h.Start+h.Step*int64(len(h.Points[timeseries.In])) >= end
 	})
 }

@@ -36,7 +36,7 @@ func (s *site) mqadmin(home, line string) (string, int) {
 
 func (s *site) must(_ any, err error) { s.t.Helper(); require.NoError(s.t, err) }
 
-func (s *site) call(a adminclient.Asker, code int32, body any) {
+func (s *site) call(a adminclient.Admin, code int32, body any) {
 	s.t.Helper()
 	req := adminclient.Request(code, protocol.Empty{})
 	req.Body, _ = fastjson.Marshal(body)
@@ -45,24 +45,24 @@ func (s *site) call(a adminclient.Asker, code int32, body any) {
 
 // topic creates a topic, and consumer groups with offset 0 in each of its queues.
 func (s *site) topic(name string, queues int32, groups ...string) {
-	s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
+	s.must(s.admin.CallBroker(s.broker, adminclient.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
 		Topic: name, DefaultTopic: message.DefaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: protocol.SingleTag,
 	})))
 	for _, group := range groups {
-		s.call(s.asker, protocol.UpdateAndCreateSubscriptionGroup, protocol.NewGroupConfig(group))
+		s.call(s.admin, protocol.UpdateAndCreateSubscriptionGroup, protocol.NewGroupConfig(group))
 		for queue := range queues {
 			s.commit(group, name, queue, 0)
 		}
 	}
-	s.until(func() string { return "the route of " + name }, func() bool { _, err := s.asker.Route(name); return err == nil })
+	s.until(func() string { return "the route of " + name }, func() bool { _, err := s.admin.Route(name); return err == nil })
 }
 
 func (s *site) commit(group, topic string, queue int32, offset int64) {
-	require.NoError(s.t, s.asker.Commit(s.broker, group, topic, queue, offset))
+	require.NoError(s.t, s.admin.Commit(s.broker, group, topic, queue, offset))
 }
 
 func (s *site) offset(group, topic string, queue int32) int64 {
-	offset, err := s.asker.Committed(s.broker, group, protocol.MessageQueue{Topic: topic, QueueID: queue})
+	offset, err := s.admin.Committed(s.broker, group, protocol.MessageQueue{Topic: topic, QueueID: queue})
 	require.NoError(s.t, err)
 	return offset
 }
@@ -79,7 +79,7 @@ func (s *site) sendWith(sysFlag int32, topic string, queue int32, body string, p
 	for pair := range slices.Chunk(properties, 2) {
 		all[pair[0]] = pair[1]
 	}
-	stored, err := s.asker.Store(s.broker, protocol.SendHeader{
+	stored, err := s.admin.Store(s.broker, protocol.SendHeader{
 		ProducerGroup: "shop", Topic: topic, DefaultTopic: message.DefaultTopic, QueueID: queue, SysFlag: sysFlag,
 		BornTimestampMs: s.clock.Now().UnixMilli(), Properties: message.EncodeProperties(all),
 	}, []byte(body))
@@ -95,13 +95,13 @@ func (s *site) order(topic string, queue int32, n int) string {
 // deadLetter moves a message to the group's dead-letter queue.
 func (s *site) deadLetter(group, id string) {
 	_, at, _ := message.ParseOffsetMsgID(id)
-	s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{PhyOffset: at, Group: group, OriginTopic: "orders", OriginMsgID: id, DelayLevel: -1, MaxReconsumeTimes: new(int32(16))})))
+	s.must(s.admin.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{PhyOffset: at, Group: group, OriginTopic: "orders", OriginMsgID: id, DelayLevel: -1, MaxReconsumeTimes: new(int32(16))})))
 	s.commit(group, message.RetryTopic(group), 0, 0)
 }
 
 // stored returns the messages of a topic's first queue.
 func (s *site) stored(topic string) (all []*adminclient.Message) {
-	require.NoError(s.t, s.asker.Read(s.broker, protocol.MessageQueue{Topic: topic}, 0, math.MaxInt32, func(m *adminclient.Message) bool { all = append(all, m); return true }))
+	require.NoError(s.t, s.admin.Read(s.broker, protocol.MessageQueue{Topic: topic}, 0, math.MaxInt32, func(m *adminclient.Message) bool { all = append(all, m); return true }))
 	return all
 }
 

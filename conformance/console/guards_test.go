@@ -198,7 +198,7 @@ func TestNoWayAroundAccessControl(t *testing.T) {
 	}
 	tool("createAcl -s User:viewer -r Cluster:DefaultCluster,Topic:*,Group:* -a Get,List -d Allow")
 	tool("updateAcl -s User:viewer -r Topic:wages -a All -d Deny")
-	s.asker = s.connect(nil, remoting.Credentials{AccessKey: "root", SecretKey: "password-0"})
+	s.admin = s.connect(nil, remoting.Credentials{AccessKey: "root", SecretKey: "password-0"})
 	var hidden []string
 	for name, addr := range map[string]string{"broker-a": c.Broker.Addr, "broker-b": second.Addr} {
 		s.broker = addr

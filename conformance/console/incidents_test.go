@@ -149,7 +149,7 @@ func TestIncidentADiskFillsUp(t *testing.T) {
 	require.NoError(t, os.WriteFile(other, make([]byte, diskBytes/100*83), 0o600))
 	s.await("", `broker-a disk 8\d %`)
 	writable := func() (names []string) {
-		route, err := s.asker.Route("orders")
+		route, err := s.admin.Route("orders")
 		require.NoError(t, err)
 		for _, q := range route.QueueDatas {
 			if q.Perm&protocol.PermWrite != 0 {

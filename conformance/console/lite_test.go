@@ -20,7 +20,7 @@ func TestLiteTopicsBehindAGroupsLag(t *testing.T) {
 	s.mustAdmin("updateSubGroup -g agents --attributes +lite.bind.topic=chats")
 	s.join("agents", "agent-1", "chats", "*")
 	change := func(action, name string) {
-		s.call(s.asker, protocol.LiteSubscriptionCtl, protocol.LiteSubscriptionBody{Subscriptions: []protocol.LiteSubscription{{
+		s.call(s.admin, protocol.LiteSubscriptionCtl, protocol.LiteSubscriptionBody{Subscriptions: []protocol.LiteSubscription{{
 			Action: action, ClientID: "agent-1", Group: "agents", Topic: "chats", LiteTopics: []string{name},
 			OffsetOption: &protocol.LiteOffsetOption{Type: protocol.LiteOffsetPolicy, Value: protocol.LitePolicyMin},
 		}}})

@@ -24,19 +24,19 @@ import (
 const applied = "The change was applied"
 
 func (s *site) topicConfig(addr, name string) *protocol.TopicConfig {
-	table, err := s.asker.TopicsAt(addr)
+	table, err := s.admin.TopicsAt(addr)
 	require.NoError(s.t, err)
 	return table.TopicConfigTable[name]
 }
 
 func (s *site) groupConfig(addr, name string) *protocol.GroupConfig {
-	table, err := adminclient.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+	table, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 	require.NoError(s.t, err)
 	return table.SubscriptionGroupTable[name]
 }
 
 func (s *site) setting(addr, key string) string {
-	config, err := s.asker.ConfigAt(addr, protocol.GetBrokerConfig)
+	config, err := s.admin.ConfigAt(addr, protocol.GetBrokerConfig)
 	require.NoError(s.t, err)
 	return config[key]
 }
@@ -64,12 +64,12 @@ func TestKeepChangesOnlyTheGivenOptions(t *testing.T) {
 		require.Zero(t, code, line)
 	}
 	for _, addr := range []string{s.broker, second.Addr} {
-		topics, err := s.asker.TopicsAt(addr)
+		topics, err := s.admin.TopicsAt(addr)
 		require.NoError(t, err)
 		topic := protocol.NewTopicConfig("orders", 3, 2, 4)
 		topic.TopicSysFlag, topic.Attributes["message.type"] = protocol.TopicFlagUnit, "FIFO"
 		require.Equal(t, topic, topics.TopicConfigTable["orders"])
-		groups, err := adminclient.Decode[protocol.GroupConfigTable](s.asker.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+		groups, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 		require.NoError(t, err)
 		g := groups.SubscriptionGroupTable["billing"]
 		require.Equal(t, []any{true, int32(3), int32(2), "7"}, []any{g.ConsumeMessageOrderly, g.RetryMaxTimes, g.RetryQueueNums, g.Attributes["priority.factor"]})
@@ -104,13 +104,13 @@ func TestManagementOnEveryKindOfBroker(t *testing.T) {
 			s.get("broker?q=maxmessagesize&addr="+s.broker).says(200, "maxMessageSize (.* 4194304 )?65536 Edit")
 			s.get("brokers").says(200, cmp.Or(map[target.Kind]string{target.Java: `Apache RocketMQ 5\.5`, target.Java4: `Apache RocketMQ 4\.9\.7`}[kind], `rocketd \d`))
 
-			s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: "10.0.0.5@shop", ProducerDataSet: []protocol.ProducerData{{GroupName: "checkout"}}})
+			s.call(s.admin, protocol.HeartBeat, protocol.Heartbeat{ClientID: "10.0.0.5@shop", ProducerDataSet: []protocol.ProducerData{{GroupName: "checkout"}}})
 			s.await("producers", `checkout 10.0.0.5@shop \S+ \S+ [\d.]+:\d+ → broker-a`)
 			s.get("producers?q=other").says(200, "No producer")
 
 			s.await("topic-settings?name=orders", "Delete").press("Delete").says(200, "cannot be undone", "no delayed, scheduled or half").confirm().says(200, applied, "NameServer")
 			require.Nil(t, s.topicConfig(s.broker, "orders"))
-			_, err := s.asker.Route("orders")
+			_, err := s.admin.Route("orders")
 			require.Equal(t, protocol.TopicNotExist, adminclient.CodeOf(err))
 		})
 	}

@@ -154,7 +154,7 @@ func TestUnresolvedTransactionsWithoutProducer(t *testing.T) {
 		s.clock.ahead.Add(int64(time.Minute))
 		return strings.Contains(s.get("").text, "1 unresolved transaction with no producer to check No producer of shop")
 	})
-	s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: "p", ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
+	s.call(s.admin, protocol.HeartBeat, protocol.Heartbeat{ClientID: "p", ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
 	s.clock.ahead.Add(int64(time.Minute))
 	s.await("", "Nothing is wrong")
 }

@@ -108,7 +108,7 @@ func TestEveryPageInEveryViewport(t *testing.T) {
 	s.await("", "reports lag of 9", "2 critical problems") // the offset change briefly looks like a running consumer
 	s.mustAdmin("createUser -u app -p password-1")
 	s.mustAdmin("createAcl -s User:app -r Topic:orders,Group:billing -a Pub,Sub -d Allow")
-	s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: "10.0.0.5@88", ProducerDataSet: []protocol.ProducerData{{GroupName: "checkout"}}})
+	s.call(s.admin, protocol.HeartBeat, protocol.Heartbeat{ClientID: "10.0.0.5@88", ProducerDataSet: []protocol.ProducerData{{GroupName: "checkout"}}})
 	paths := []string{
 		"", "groups", "group?name=billing", s.get("group?name=billing").link("@4211"), "message?id=" + id, "offsets?group=billing", "topics", "topic?name=orders",
 		"search?q=il", "messages?topic=orders&text=:139", "dead?group=mailer", "waiting", "brokers", done, "help", "login", "missing",
@@ -206,13 +206,13 @@ func TestHostileTextStaysText(t *testing.T) {
 	s.deadLetter(name, id)
 	s.sendWith(message.TranPrepared, name, 0, sent, "TRAN_MSG", "true", "PGROUP", sent)
 	producerHeartbeat := func() {
-		s.call(s.asker, protocol.HeartBeat, protocol.Heartbeat{ClientID: sent, ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
+		s.call(s.admin, protocol.HeartBeat, protocol.Heartbeat{ClientID: sent, ProducerDataSet: []protocol.ProducerData{{GroupName: "shop"}}})
 	}
 	producerHeartbeat()
 	heartbeats := []func(){producerHeartbeat, s.join(name, sent, name, sent), s.join(name, long[:255], name, long[:10_000])}
 	user := adminclient.Request(protocol.AuthCreateUser, protocol.UserHeader{Username: sent})
 	user.Body = []byte(`{"password":"password-1"}`)
-	s.must(s.asker.CallBroker(s.broker, user))
+	s.must(s.admin.CallBroker(s.broker, user))
 	s.post("plan", "change=acl&action=Pub&decision=Allow&name="+url.QueryEscape(sent)+"&resources="+url.QueryEscape("Cluster:"+sent)).confirm().says(200, applied)
 	quoted, _ := json.Marshal(markup)
 	jsonID := s.send(name, 0, "{"+strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(string(quoted))+":1}")

@@ -15,7 +15,7 @@ import (
 
 // pop receives messages with an invisible time of 10 s and does not acknowledge them.
 func (s *site) pop(group, topic string) bool {
-	_, err := s.asker.CallBroker(s.broker, adminclient.Request(protocol.PopMessage, protocol.PopHeader{
+	_, err := s.admin.CallBroker(s.broker, adminclient.Request(protocol.PopMessage, protocol.PopHeader{
 		ConsumerGroup: group, Topic: topic, QueueID: -1, MaxMsgNums: 32, InvisibleMs: 10_000, InitMode: protocol.PopInitMin,
 	}))
 	return err == nil
@@ -25,7 +25,7 @@ func (s *site) pop(group, topic string) bool {
 func (s *site) awaitRetry(retryTopic string) {
 	s.until(func() string { return "a message in " + retryTopic }, func() bool {
 		s.advance(5 * time.Second)
-		end, err := s.asker.AskOffset(s.broker, adminclient.Request(protocol.GetMaxOffset, protocol.GetMaxOffsetHeader{Topic: retryTopic}))
+		end, err := s.admin.QueryOffset(s.broker, adminclient.Request(protocol.GetMaxOffset, protocol.GetMaxOffsetHeader{Topic: retryTopic}))
 		return err == nil && end > 0
 	})
 }

@@ -76,7 +76,7 @@ type noLocalBroker struct {
 }
 
 func (o noLocalBroker) NameServers() []string { return []string{o.names} }
-func (noLocalBroker) ToldAddr() string        { return "" }
+func (noLocalBroker) AdvertisedAddr() string  { return "" }
 func (noLocalBroker) Guard() *auth.Guard      { return nil }
 
 // site is a cluster with a console, and an HTTP client and admin client for it.
@@ -85,7 +85,7 @@ type site struct {
 	names, broker, url string
 	header             http.Header // sent with every request
 	browser            *http.Client
-	asker              adminclient.Asker
+	admin              adminclient.Admin
 
 	// Set only if the console runs in the test process.
 	clock   *fastClock
@@ -97,7 +97,7 @@ type site struct {
 
 func newSite(t testing.TB, names, broker string) *site {
 	s := &site{t: t, names: names, broker: broker, clock: &fastClock{Clock: clockwork.NewRealClock()}}
-	s.asker = s.connect(nil, nil)
+	s.admin = s.connect(nil, nil)
 	return s.newBrowser()
 }
 
@@ -112,12 +112,12 @@ func (s *site) newBrowser(header ...string) *site {
 	return &other
 }
 
-func (s *site) connect(mux *remoting.Mux, keys remoting.Signer) adminclient.Asker {
+func (s *site) connect(mux *remoting.Mux, keys remoting.Signer) adminclient.Admin {
 	cfg := remoting.DefaultClientConfig()
 	cfg.Signer = keys
 	client := remoting.NewClient(cfg, mux, zerolog.Nop(), nil)
 	s.t.Cleanup(func() { client.Close() })
-	return adminclient.Asker{Ctx: context.Background(), Client: client, Names: []string{s.names}, Clock: s.clock, Timeout: time.Minute}
+	return adminclient.Admin{Ctx: context.Background(), Client: client, Names: []string{s.names}, Clock: s.clock, Timeout: time.Minute}
 }
 
 // serve starts a console in the test process, under a path prefix as if behind a reverse proxy.

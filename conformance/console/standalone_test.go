@@ -40,7 +40,7 @@ func standalone(t *testing.T) *site {
 	s.url = fmt.Sprintf("http://127.0.0.1:%d/console/", ports[2])
 	s.until(func() string { out, _ := process.Output(); return "the start: " + out }, func() bool {
 		resp, err := http.Get(s.url + "../healthz")
-		_, routeErr := s.asker.Route("TBW102")
+		_, routeErr := s.admin.Route("TBW102")
 		return err == nil && resp.Body.Close() == nil && routeErr == nil || !process.Running()
 	})
 	s.await("", "1 of 1")

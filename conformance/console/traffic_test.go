@@ -25,7 +25,7 @@ import (
 func (s *site) drain(group, topic string, queue int32, end int64) (first message.Message) {
 	offset := s.offset(group, topic, queue)
 	for offset < end {
-		resp, err := s.asker.Send(s.broker, adminclient.Request(protocol.PullMessage, protocol.PullHeader{
+		resp, err := s.admin.Send(s.broker, adminclient.Request(protocol.PullMessage, protocol.PullHeader{
 			ConsumerGroup: group, Topic: topic, QueueID: queue, QueueOffset: offset, MaxMsgNums: int32(min(end-offset, 800)),
 			SysFlag: protocol.PullFlagSubscription, Subscription: protocol.SubscribeAll, ExpressionType: protocol.ExpressionTag,
 		}))
@@ -75,12 +75,12 @@ func TestTrafficPicture(t *testing.T) {
 			count := int64(topic.rate * step.Seconds() / queues * (0.75 + 0.003*float64(n) + 0.1*math.Sin(float64(n)/5) + 0.1*random.Float64() + 0.6*burst))
 			topic.end += count
 			for queue := range int32(queues) {
-				s.must(s.asker.Store(s.broker, protocol.SendHeader{ProducerGroup: "shop", Topic: topic.name, QueueID: queue, Batch: true}, bytes.Repeat(item, int(count))))
+				s.must(s.admin.Store(s.broker, protocol.SendHeader{ProducerGroup: "shop", Topic: topic.name, QueueID: queue, Batch: true}, bytes.Repeat(item, int(count))))
 				for _, group := range topic.groups {
 					lag := int64(topic.rate * (0.05 + 0.1*random.Float64() + burst))
 					m := s.drain(group, topic.name, queue, topic.end-lag)
 					for range int(random.Float64() * (1.3 + 8*burst)) {
-						s.must(s.asker.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{
+						s.must(s.admin.CallBroker(s.broker, adminclient.Request(protocol.ConsumerSendMsgBack, protocol.SendBackHeader{
 							PhyOffset: m.PhyOffset, Group: group, DelayLevel: 1, MaxReconsumeTimes: new(int32(16)),
 						})))
 					}

@@ -39,7 +39,7 @@ func TestJavaBrokersFailOver(t *testing.T) {
 			got := row{1004, "brokerName=java", ""}.send(t, client, leader().Addr)
 			require.Equal(t, brokers[master].Addr, got.Fields["masterAddress"])
 			require.Contains(t, fmt.Sprint(got.Body), "syncStateSet:"+inSync)
-		}, target.Patience, 200*time.Millisecond)
+		}, target.WaitTimeout, 200*time.Millisecond)
 	}
 	for i, inSync := range []string{"[1]", "[1 2]"} {
 		b, err := cluster.AddControlled(target.Java, fmt.Sprint("java-", i), "java", controllers.Addr(), map[string]string{
@@ -64,7 +64,7 @@ func TestJavaBrokersFailOver(t *testing.T) {
 	defer load.End()
 	awaitAcks := func() {
 		before := load.Count()
-		require.Eventually(t, func() bool { return load.Count() > before+10 }, target.Patience, 50*time.Millisecond)
+		require.Eventually(t, func() bool { return load.Count() > before+10 }, target.WaitTimeout, 50*time.Millisecond)
 	}
 	awaitAcks()
 
@@ -78,7 +78,7 @@ func TestJavaBrokersFailOver(t *testing.T) {
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
 		got := row{1002, "clusterName=DefaultCluster brokerName=java brokerId=1 designateElect=true", ""}.send(t, client, leader().Addr)
 		require.True(t, slices.Contains([]int32{protocol.Success, protocol.ControllerMasterStillExist}, got.Code), got.Remark)
-	}, target.Patience, time.Second)
+	}, target.WaitTimeout, time.Second)
 	await(0, "[1 2]")
 	awaitAcks()
 

@@ -45,7 +45,7 @@ func TestDoctorAndConsoleShowTheController(t *testing.T) {
 			for _, pattern := range patterns {
 				require.Regexp(t, pattern, out)
 			}
-		}, target.Patience, 100*time.Millisecond)
+		}, target.WaitTimeout, 100*time.Millisecond)
 		return out
 	}
 	var brokers []*target.Server
@@ -66,7 +66,7 @@ func TestDoctorAndConsoleShowTheController(t *testing.T) {
 		html, err := io.ReadAll(resp.Body)
 		require.NoError(t, err)
 		require.Regexp(t, `(?s)Replica groups.*broker-b.*`+brokers[1].Addr+` \(ID \d\).*Controllers.*`+controllers.Members[2].Addr, string(html))
-	}, target.Patience, 200*time.Millisecond)
+	}, target.WaitTimeout, 200*time.Millisecond)
 
 	require.NoError(t, controllers.Members[0].Kill())
 	awaitDoctor("controller-down", healthy, controllers.Members[0].Addr+": no response")

@@ -54,7 +54,7 @@ func (w *testbed) mqadmin(line string, addrs map[string]string) string {
 // await polls cond with a long timeout, for the periodic tasks of clients and of the Java Broker.
 func (w *testbed) await(what string, cond func() bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(target.Patience); !cond(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout); !cond(); time.Sleep(50 * time.Millisecond) {
 		require.True(w.t, time.Now().Before(deadline), "timed out waiting until %s", what)
 	}
 }

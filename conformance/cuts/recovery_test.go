@@ -63,7 +63,7 @@ func (m *machine) startWhileTheSlaveIsUnreachable() {
 	var healing sync.WaitGroup
 	defer healing.Wait()
 	healing.Go(func() {
-		assert.Eventually(t, func() bool { return waits() == 2 }, target.Patience, 20*time.Millisecond, "the master waits again")
+		assert.Eventually(t, func() bool { return waits() == 2 }, target.WaitTimeout, 20*time.Millisecond, "the master waits again")
 		w.Heal(master, slave)
 	})
 	m.start()

@@ -98,7 +98,7 @@ func newShop(t *testing.T, d *database) *shop {
 }
 
 func (s *shop) startProducer() mq.Producer {
-	p, err := mq.NewProducer(producer.WithNameServer([]string{s.cluster.Names.Addr}), producer.WithSendMsgTimeout(target.Patience),
+	p, err := mq.NewProducer(producer.WithNameServer([]string{s.cluster.Names.Addr}), producer.WithSendMsgTimeout(target.WaitTimeout),
 		producer.WithInstanceName(fmt.Sprint(s.t.Name(), s.paidCents)))
 	require.NoError(s.t, err)
 	require.NoError(s.t, p.Start())
@@ -143,7 +143,7 @@ func (s *shop) printed(line string) int { return strings.Count(s.output.String()
 
 func (s *shop) waitFor(what string, holds func() bool) {
 	for began := time.Now(); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Since(began) > target.Patience {
+		if time.Since(began) > target.WaitTimeout {
 			s.t.Fatalf("timed out waiting for %s; the consumers printed:\n%s", what, s.output.String())
 		}
 	}
@@ -178,7 +178,7 @@ func consumersAndBrokerDie(t *testing.T, d *database) {
 	}
 	s.startGoConsumer()
 	s.waitFor("all payments", func() bool { return s.cents(t) >= s.paidCents })
-	require.Eventually(t, s.allCommitted, target.Patience, 200*time.Millisecond)
+	require.Eventually(t, s.allCommitted, target.WaitTimeout, 200*time.Millisecond)
 	require.Equal(t, s.paidCents, s.cents(t))
 	t.Logf("%d payments, %d deliveries skipped", *killRounds*payments, s.printed("skipped"))
 }

@@ -154,5 +154,5 @@ func (s *server) run(t *testing.T, dir, first string, setUp, serve *exec.Cmd) {
 		serve.Wait()
 	})
 	s.admin = open(t, s.driver, fmt.Sprintf(s.source, first))
-	require.Eventually(t, func() bool { return s.admin.Ping() == nil }, target.Patience, 20*time.Millisecond, "%s accepts connections", s.name)
+	require.Eventually(t, func() bool { return s.admin.Ping() == nil }, target.WaitTimeout, 20*time.Millisecond, "%s accepts connections", s.name)
 }

@@ -179,7 +179,7 @@ func TestRemediesForAConvertedPair(t *testing.T) {
 	require.Eventually(t, func() bool {
 		offset, _ := g.At(1-master).Committed("TOOLS_CONSUMER", target.DLedgerTopic, 0)
 		return offset == 7
-	}, target.Patience, time.Second, "the slave has the offset")
+	}, target.WaitTimeout, time.Second, "the slave has the offset")
 	problems := func(i int) string {
 		out, err := command(t, "migrate", "check", "-c", filepath.Join(g.Home(i), "broker.conf")).CombinedOutput()
 		require.Error(t, err, "%s", out)

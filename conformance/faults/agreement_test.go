@@ -35,7 +35,7 @@ type remoteBroker struct {
 
 func (b remoteBroker) NameServers() []string { return b.names }
 func (b remoteBroker) Guard() *auth.Guard    { return b.guard }
-func (remoteBroker) ToldAddr() string        { return "" }
+func (remoteBroker) AdvertisedAddr() string  { return "" }
 
 // site is a console, and the receiver of its alerts.
 type site struct {
@@ -147,6 +147,6 @@ func (s *scene) requireSameFindings(id string) {
 		if maps.Equal(printed, shown) {
 			return
 		}
-		require.Less(s.t, time.Since(began), patience, "the command reports %v, but the console %v", printed, shown)
+		require.Less(s.t, time.Since(began), waitTimeout, "the command reports %v, but the console %v", printed, shown)
 	}
 }

@@ -54,7 +54,7 @@ func (s *scene) create(topicOptions, groupOptions string) {
 	s.run("updateTopic -b MASTER -t TOPIC " + topicOptions)
 	s.run("updateTopic -b MASTER -r 1 -w 1 -t " + message.RetryTopic(s.group))
 	s.run("updateSubGroup -b MASTER -g GROUP " + groupOptions)
-	a := s.asker(s.t)
+	a := s.admin(s.t)
 	await(s.t, "the topic routes", func() bool {
 		_, topic := a.Route(s.topic)
 		_, retry := a.Route(message.RetryTopic(s.group))
@@ -64,7 +64,7 @@ func (s *scene) create(topicOptions, groupOptions string) {
 
 // commit gives the group an offset, as if it had consumed earlier.
 func (s *scene) commit(offset int64) {
-	require.NoError(s.t, s.asker(s.t).Commit(s.master, s.group, s.topic, 0, offset))
+	require.NoError(s.t, s.admin(s.t).Commit(s.master, s.group, s.topic, 0, offset))
 }
 
 // repeat calls step in the background, with a pause after each call, until the case ends.
@@ -164,7 +164,7 @@ func (s *scene) pushConsumer(selector consumer.MessageSelector, l listener, opti
 }
 
 func (s *scene) awaitConsumer() {
-	a := s.asker(s.t)
+	a := s.admin(s.t)
 	await(s.t, "the consumer's connection", func() bool { _, err := a.ConsumersAt(s.master, s.group); return err == nil })
 }
 

@@ -36,7 +36,7 @@ import (
 )
 
 const (
-	patience = 90 * time.Second
+	waitTimeout = 90 * time.Second
 
 	// shortThresholds let faults appear within seconds.
 	shortThresholds   = "restart=2s,messageAge=2s,stall=2s,job=4s,lagAge=3s,failureDuration=2s,timerDelay=2s"
@@ -189,25 +189,25 @@ func (c *cluster) addProxy(b *server) {
 }
 
 // asker returns an admin client with its own connections.
-func (c *cluster) asker(t *testing.T) *adminclient.Asker {
+func (c *cluster) admin(t *testing.T) *adminclient.Admin {
 	cfg := remoting.DefaultClientConfig()
 	if c.keys.AccessKey != "" {
 		cfg.Signer = c.keys
 	}
 	client := remoting.NewClient(cfg, nil, zerolog.Nop(), nil)
 	t.Cleanup(func() { _ = client.Close() })
-	return &adminclient.Asker{Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {}}
+	return &adminclient.Admin{Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {}}
 }
 
 func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for began := time.Now(); !condition(); time.Sleep(50 * time.Millisecond) {
-		require.Less(t, time.Since(began), patience, "timed out waiting for %s", what)
+		require.Less(t, time.Since(began), waitTimeout, "timed out waiting for %s", what)
 	}
 }
 
 func (c *cluster) awaitRegistered(t *testing.T, nameServer, addr string) {
-	a := c.asker(t)
+	a := c.admin(t)
 	a.Names = []string{nameServer}
 	await(t, "the registration of "+addr, func() bool { name, _ := a.NameAt(addr); return name != "" })
 }

@@ -77,7 +77,7 @@ var consumerFaults = []fault{
 	}},
 	{name: "a group is forbidden to read its topic", want: blocked, level: critical, says: "forbiddenTable", serverSide: true, inject: func(s *scene) {
 		s.create("", "")
-		_, err := s.asker(s.t).CallBroker(s.master, adminclient.Request(protocol.UpdateAndGetGroupForbidden, protocol.GroupForbiddenHeader{Group: s.group, Topic: s.topic, Readable: new(false)}))
+		_, err := s.admin(s.t).CallBroker(s.master, adminclient.Request(protocol.UpdateAndGetGroupForbidden, protocol.GroupForbiddenHeader{Group: s.group, Topic: s.topic, Readable: new(false)}))
 		require.NoError(s.t, err)
 		s.consumeWithBacklog()
 	}},
@@ -187,7 +187,7 @@ var consumerFaults = []fault{
 				GroupName: s.group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromFirstOffset,
 				SubscriptionDataSet: []protocol.SubscriptionData{{Topic: s.topic, SubString: "*"}},
 			}}})
-			_, err := s.asker(s.t).CallBroker(s.master, req)
+			_, err := s.admin(s.t).CallBroker(s.master, req)
 			require.NoError(s.t, err)
 		}
 	}},

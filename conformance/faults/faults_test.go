@@ -60,7 +60,7 @@ func (s *scene) awaitFindingThatSays(id, level, text string) (finding, diagnosis
 		}); i >= 0 {
 			return d.Findings[i], d
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			own := slices.DeleteFunc(slices.Clone(d.Findings), func(f finding) bool {
 				return strings.HasSuffix(f.Subject, "x") && f.Subject != s.topic && f.Subject != s.group
 			})

@@ -187,7 +187,7 @@ var workloads = map[string]func(s *scene){
 		s.requireHealthy()
 		s.clock.Advance(20 * time.Minute)
 		require.False(s.t, s.requireHealthy().Incomplete)
-		g := doctor.Look(*s.asker(s.t), nil).Group(s.group)
+		g := doctor.Look(*s.admin(s.t), nil).Group(s.group)
 		require.EqualValues(s.t, 20, g.Lag)
 		require.Zero(s.t, g.Inflight)
 	},

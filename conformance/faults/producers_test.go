@@ -90,7 +90,7 @@ var producerFaults = []fault{
 	}},
 	{name: "a check commits a transaction that then rolls back", want: "transactions-contradicted/TOPIC", level: critical, inject: func(s *scene) {
 		s.create("", "")
-		checked, markChecked := context.WithTimeout(s.t.Context(), patience)
+		checked, markChecked := context.WithTimeout(s.t.Context(), waitTimeout)
 		defer markChecked()
 		_, err := s.producerWith(earlyCommit{checked.Done(), markChecked}).SendMessageInTransaction(s.t.Context(), s.message())
 		require.NoError(s.t, err)

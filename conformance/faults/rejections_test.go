@@ -158,7 +158,7 @@ var rejectionFaults = []fault{
 	{name: "two orderly consumers want the same queue", want: "requests-rejected/GROUP/lock/locked", level: warning, says: "queue 0", inject: func(s *scene) {
 		s.alone(shortThresholds)
 		s.create("", "")
-		a := s.asker(s.t)
+		a := s.admin(s.t)
 		for range 6 {
 			for _, id := range []string{"first", "second"} {
 				body := fmt.Sprintf(`{"consumerGroup":%q,"clientId":%q,"mqSet":[{"topic":%q,"brokerName":"broker-a","queueId":0}]}`, s.group, id, s.topic)

@@ -73,7 +73,7 @@ var serverFaults = []fault{
 	}},
 	{name: "the only Proxy falls silent", want: "proxy-unavailable/", level: critical, says: "no heartbeats", serverSide: true, inject: func(s *scene) {
 		s.alone(defaultThresholds)
-		_, err := s.asker(s.t).CallBroker(s.master, request(protocol.ReportRejections, "", `{"port":8081,"state":"registered"}`))
+		_, err := s.admin(s.t).CallBroker(s.master, request(protocol.ReportRejections, "", `{"port":8081,"state":"registered"}`))
 		require.NoError(s.t, err)
 		s.clock.Advance(time.Minute)
 	}},

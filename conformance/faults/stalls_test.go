@@ -22,12 +22,12 @@ import (
 // wireConsumer is a member of the scene's group that sends only the requests that a case tells it to.
 type wireConsumer struct {
 	s              *scene
-	a              *adminclient.Asker
+	a              *adminclient.Admin
 	id, expression string
 }
 
 func (s *scene) wireConsumer(id, consumeType, expression string) *wireConsumer {
-	c := &wireConsumer{s, s.asker(s.t), id, expression}
+	c := &wireConsumer{s, s.admin(s.t), id, expression}
 	c.call(adminclient.Request(protocol.HeartBeat, protocol.Empty{}), protocol.Heartbeat{ClientID: id, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: s.group, ConsumeType: consumeType, MessageModel: protocol.Clustering, ConsumeFromWhere: protocol.ConsumeFromFirstOffset,
 		SubscriptionDataSet: []protocol.SubscriptionData{{Topic: s.topic, SubString: expression}},
@@ -193,7 +193,7 @@ var stallFaults = []fault{
 		s.run("updateTopic -t TOPIC -r 1 -w 1 -b " + other.addr)
 		s.awaitRegistered(s.t, s.names[0], other.addr)
 		await(s.t, "the route", func() bool {
-			route, err := s.asker(s.t).Route(s.topic)
+			route, err := s.admin(s.t).Route(s.topic)
 			return err == nil && len(route.QueueDatas) == 2
 		})
 		s.send(4)

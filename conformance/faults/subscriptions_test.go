@@ -104,7 +104,7 @@ func TestARollingSubscriptionChangeLosesNothing(t *testing.T) {
 				_, err := p.SendSync(t.Context(), primitive.NewMessage(s.topic, []byte(body)).WithTag(tag))
 				require.NoError(t, err)
 			}
-			a := s.asker(t)
+			a := s.admin(t)
 			broker, err := a.NameAt(s.master)
 			require.NoError(t, err)
 			r.Committed = func(queue int32) int64 {

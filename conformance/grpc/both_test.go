@@ -87,7 +87,7 @@ func TestExchangeWithRemotingClients(t *testing.T) {
 			sent[messageFields{result.MsgID, body, "old", "one two", "杭州"}] = true
 		}
 		for name, s := range map[string]*messageSet{"gRPC": modern, "remoting": old} {
-			require.Eventually(t, func() bool { return s.has(sent) }, target.Patience, 50*time.Millisecond, "the %s consumer receives all messages", name)
+			require.Eventually(t, func() bool { return s.has(sent) }, target.WaitTimeout, 50*time.Millisecond, "the %s consumer receives all messages", name)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func TestProxyOfACluster(t *testing.T) {
 	require.Eventually(t, func() bool {
 		route, err := c.Route(topic)
 		return err == nil && len(route.QueueDatas) == 2
-	}, target.Patience, 50*time.Millisecond)
+	}, target.WaitTimeout, 50*time.Millisecond)
 	makeGroup(t, java, protocol.NewGroupConfig(group))
 	b := newPushConsumer(t, c, group, topic, mq.SUB_ALL, nil)
 	producer := newProducer(t, c, mq.WithTopics(topic), mq.WithTransactionChecker(&mq.TransactionChecker{
@@ -58,7 +58,7 @@ func TestProxyOfACluster(t *testing.T) {
 			got[body] = true
 		}
 		return len(got) == messages
-	}, target.Patience, 20*time.Millisecond)
+	}, target.WaitTimeout, 20*time.Millisecond)
 
 	for name, broker := range map[string]*target.Cluster{"rocketd": c, "Java": java} {
 		stats, err := broker.Request(protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: topic}))
@@ -68,7 +68,7 @@ func TestProxyOfACluster(t *testing.T) {
 		require.Eventually(t, func() bool { // the Broker lists the client after its next heartbeat at the latest
 			resp, err := broker.Request(protocol.NewRequest(protocol.GetConsumerConnectionList, &protocol.ConsumerConnectionHeader{ConsumerGroup: group}))
 			return err == nil && strings.Contains(string(resp.Body), `"language":"GO"`)
-		}, target.Patience, 100*time.Millisecond, name)
+		}, target.WaitTimeout, 100*time.Millisecond, name)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestClientsFollowTheMaster(t *testing.T) {
 	require.Eventually(t, func() bool {
 		first = target.MasterOf(members, 2)
 		return first != nil
-	}, target.Patience, 100*time.Millisecond)
+	}, target.WaitTimeout, 100*time.Millisecond)
 	topic, group := "followed", "followers"
 	makeTopic(t, &target.Cluster{Names: c.Names, Broker: first}, topic, "NORMAL", 2)
 	require.NoError(t, c.WaitRoute(topic))
@@ -101,9 +101,9 @@ func TestClientsFollowTheMaster(t *testing.T) {
 		_, err := p.Send(context.Background(), &mq.Message{Topic: topic, Body: []byte(body)})
 		return err == nil
 	}
-	require.Eventually(t, func() bool { return sent("before") }, target.Patience, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return sent("before") }, target.WaitTimeout, 100*time.Millisecond)
 	b.wait(t, 1)
 	require.NoError(t, first.Kill())
-	require.Eventually(t, func() bool { return sent("after") }, target.Patience, 100*time.Millisecond)
-	require.Eventually(t, func() bool { return slices.Contains(b.bodies(), "after") }, target.Patience, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return sent("after") }, target.WaitTimeout, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return slices.Contains(b.bodies(), "after") }, target.WaitTimeout, 100*time.Millisecond)
 }

@@ -35,7 +35,7 @@ func TestCredentialsWithTLS(t *testing.T) {
 			require.NoError(t, p.Start())
 			t.Cleanup(func() { _ = p.GracefulStop() })
 			sent := send(t, p, topic, "first", nil)
-			got := receive(t, s, target.Patience)[0]
+			got := receive(t, s, target.WaitTimeout)[0]
 			require.Equal(t, sent.MessageID, got.GetMessageId())
 			require.NoError(t, s.Ack(t.Context(), got))
 			require.NoError(t, s.GracefulStop())

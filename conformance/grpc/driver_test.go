@@ -84,7 +84,7 @@ func (s *session) call(verb, name string, command drivers.Fields) string {
 	s.t.Helper()
 	maps.Copy(command, s.driver.options)
 	command["name"], command["topic"], command["group"] = name, s.topic, s.group
-	result, err := s.driver.Call(verb, command, target.Patience)
+	result, err := s.driver.Call(verb, command, target.WaitTimeout)
 	require.NoError(s.t, err, verb)
 	return result
 }
@@ -108,7 +108,7 @@ func (s *session) unsubscribe(name string) {
 func (s *session) beginClose() <-chan error {
 	closed := make(chan error, 1)
 	go func() {
-		_, err := s.driver.Call("close", drivers.Fields{"name": s.consumerName()}, target.Patience)
+		_, err := s.driver.Call("close", drivers.Fields{"name": s.consumerName()}, target.WaitTimeout)
 		closed <- err
 	}()
 	return closed
@@ -195,7 +195,7 @@ func (a arrival) again() arrival {
 // arrivals waits for the first count messages that the consumer receives, and returns them.
 func (s *session) arrivals(count int) []arrival {
 	s.t.Helper()
-	for deadline := time.Now().Add(target.Patience); ; {
+	for deadline := time.Now().Add(target.WaitTimeout); ; {
 		s.mu.Lock()
 		received := slices.Clone(s.received)
 		s.mu.Unlock()

@@ -29,7 +29,7 @@ func twoOnOneHost(t *testing.T, kind string) (a, b *target.Cluster, topic string
 	require.Eventually(t, func() bool {
 		route, err := a.Route(topic)
 		return err == nil && len(route.QueueDatas) == 2
-	}, target.Patience, 50*time.Millisecond)
+	}, target.WaitTimeout, 50*time.Millisecond)
 	return a, b, topic
 }
 
@@ -131,7 +131,7 @@ func TestATransactionThroughADrainedBroker(t *testing.T) {
 // await polls on the test's goroutine, so that the condition may fail the test.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(target.Patience); !holds(); <-time.After(200 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout); !holds(); <-time.After(200 * time.Millisecond) {
 		require.True(t, time.Now().Before(deadline), "timed out waiting for %s", what)
 	}
 }

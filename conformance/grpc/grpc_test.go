@@ -184,7 +184,7 @@ func send(t *testing.T, p mq.Producer, topic, body string, change func(m *mq.Mes
 // receive returns the consumer's next messages. The client reports an empty response as an error.
 func receive(t *testing.T, s mq.SimpleConsumer, invisible time.Duration) []*mq.MessageView {
 	t.Helper()
-	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(target.WaitTimeout); time.Now().Before(deadline); {
 		messages, err := s.Receive(context.Background(), 16, invisible)
 		if rpc := new(mq.ErrRpcStatus); err != nil && !errors.As(err, &rpc) {
 			require.NoError(t, err)

@@ -30,7 +30,7 @@ func TestAKilledServer(t *testing.T) {
 	})
 	for range kills {
 		before, got := load.Count(), len(b.bodies())
-		require.Eventually(t, func() bool { return load.Count() >= before+messages && len(b.bodies()) >= got+messages }, target.Patience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return load.Count() >= before+messages && len(b.bodies()) >= got+messages }, target.WaitTimeout, 10*time.Millisecond)
 		require.NoError(t, c.Broker.Kill())
 		require.NoError(t, c.Broker.Start())
 		require.Eventually(t, func() bool {
@@ -40,10 +40,10 @@ func TestAKilledServer(t *testing.T) {
 			}
 			producers, err := c.Request(protocol.NewRequest(protocol.GetProducerConnectionList, &protocol.ProducerConnectionHeader{ProducerGroup: topic}))
 			return err == nil && producers.Code == protocol.Success
-		}, target.Patience, 100*time.Millisecond, "the connection lists show the clients")
+		}, target.WaitTimeout, 100*time.Millisecond, "the connection lists show the clients")
 	}
 	before := load.Count()
-	require.Eventually(t, func() bool { return load.Count() >= before+messages }, target.Patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return load.Count() >= before+messages }, target.WaitTimeout, 10*time.Millisecond)
 	acked := load.End()
 	t.Logf("%d messages acknowledged", len(acked))
 	require.Eventually(t, func() bool {
@@ -55,5 +55,5 @@ func TestAKilledServer(t *testing.T) {
 			}
 		}
 		return true
-	}, 2*target.Patience, time.Second, "all acknowledged messages are delivered")
+	}, 2*target.WaitTimeout, time.Second, "all acknowledged messages are delivered")
 }

@@ -40,7 +40,7 @@ func (b *inbox) bodies() (bodies []string) {
 // wait waits for at least count messages and returns the bodies received so far.
 func (b *inbox) wait(t *testing.T, count int) []string {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(b.bodies()) >= count }, target.Patience, 20*time.Millisecond, "%d messages", count)
+	require.Eventually(t, func() bool { return len(b.bodies()) >= count }, target.WaitTimeout, 20*time.Millisecond, "%d messages", count)
 	return b.bodies()
 }
 

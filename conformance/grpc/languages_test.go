@@ -47,7 +47,7 @@ func TestLanguagesWithASlave(t *testing.T) {
 	require.Eventually(t, func() bool {
 		route, err := c.Route(topic)
 		return err == nil && len(route.BrokerDatas[0].BrokerAddrs) == 2
-	}, target.Patience, 50*time.Millisecond)
+	}, target.WaitTimeout, 50*time.Millisecond)
 	runScenarios(t, c, []scenario{
 		{"send and receive with a slave", "NORMAL", 1, sendAndReceive},
 		// Python 5.1.1 receives from at most 32 queues at a time

@@ -239,7 +239,7 @@ func (b *liteInbox) lines() []string {
 
 func (b *liteInbox) expect(t *testing.T, want ...string) {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(b.lines()) >= len(want) }, target.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.lines()) >= len(want) }, target.WaitTimeout, 20*time.Millisecond)
 	require.Equal(t, want, b.lines())
 }
 
@@ -255,7 +255,7 @@ func TestSlowLiteTopicsDelayNoOther(t *testing.T) {
 		sendLite(t, p, topic, fmt.Sprint(i, "-healthy"), "1", "2")
 	}
 	inbox := newLiteConsumer(t, c, group, topic)
-	require.Eventually(t, func() bool { return len(inbox.lines()) == 20 }, target.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return len(inbox.lines()) == 20 }, target.WaitTimeout, 20*time.Millisecond)
 	require.NotContains(t, fmt.Sprint(inbox.lines()), "blocked")
 }
 
@@ -297,12 +297,12 @@ var goLiteScenarios = map[string]func(t *testing.T, c *target.Cluster, p mq.Prod
 		sendLite(t, p, topic, "other", "unwanted") // the offsets of the lite topic and its parent differ
 		b := newLiteConsumer(t, c, group, topic, "a")
 		sendLite(t, p, topic, "a", "poison")
-		require.Eventually(t, func() bool { return len(b.lines()) >= 2 }, target.Patience, 20*time.Millisecond)
+		require.Eventually(t, func() bool { return len(b.lines()) >= 2 }, target.WaitTimeout, 20*time.Millisecond)
 		require.Equal(t, []string{"a poison 1", "a poison 2"}, b.lines()[:2]) // the Java Broker may already have delivered more
 		require.Eventually(t, func() bool {
 			_, end, err := c.Range("%DLQ%"+group, 0)
 			return err == nil && end > 0
-		}, target.Patience, 50*time.Millisecond)
+		}, target.WaitTimeout, 50*time.Millisecond)
 		if c.Kind == target.Java {
 			return // what the Java Broker delivers after a dead letter varies from run to run
 		}

@@ -47,7 +47,7 @@ func (r *raw) sendLite(topic, name string) *v2.Status {
 
 // nextLite returns the next message from a client's lite topics.
 func (r *raw) nextLite(topic, group string) (found *v2.Message) {
-	for deadline := time.Now().Add(target.Patience); found == nil; {
+	for deadline := time.Now().Add(target.WaitTimeout); found == nil; {
 		require.True(r.t, time.Now().Before(deadline), "timed out waiting for a message")
 		stream, err := r.ReceiveMessage(r.ctx(), &v2.ReceiveMessageRequest{
 			Group: resource(group), MessageQueue: &v2.MessageQueue{Topic: resource(topic), Id: -1, Broker: &v2.Broker{Name: "broker-a"}},

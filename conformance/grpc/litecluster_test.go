@@ -45,7 +45,7 @@ func TestLiteTopicsOnTwoBrokers(t *testing.T) {
 		require.Eventually(t, func() bool {
 			route, err := a.Route(topic)
 			return err == nil && len(route.QueueDatas) == 2
-		}, target.Patience, 50*time.Millisecond)
+		}, target.WaitTimeout, 50*time.Millisecond)
 	}
 	// Guava's Hashing.consistentHash(name.hashCode(), 4) is 0 or 1 for the first name, and 2 or 3 for the second.
 	const onA, onB = "alice", "dave"
@@ -98,7 +98,7 @@ func TestLiteSubscriptionSurvivesAFailover(t *testing.T) {
 	require.Eventually(t, func() bool {
 		first = target.MasterOf(members, 2)
 		return first != nil
-	}, target.Patience, 100*time.Millisecond)
+	}, target.WaitTimeout, 100*time.Millisecond)
 	master := &target.Cluster{Names: c.Names, Broker: first}
 	makeTopic(t, master, "chat", "LITE", 2)
 	makeLiteGroup(t, master, "agents", "chat", nil)
@@ -132,6 +132,6 @@ func (r *raw) expectLiteDelivery(topic, group, name string) {
 			Action: v2.LiteSubscriptionAction_PARTIAL_REMOVE, Topic: resource(topic), Group: resource(group),
 		})
 		return err == nil && r.sendLite(topic, name).Code == v2.Code_OK
-	}, target.Patience, 100*time.Millisecond)
+	}, target.WaitTimeout, 100*time.Millisecond)
 	require.Equal(r.t, name, r.nextLite(topic, group).SystemProperties.GetLiteTopic())
 }

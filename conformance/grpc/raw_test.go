@@ -47,8 +47,8 @@ func warmUp(c *target.Cluster) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); {
-		ctx, cancel := context.WithTimeout(context.Background(), target.Patience)
+	for deadline := time.Now().Add(target.WaitTimeout); time.Now().Before(deadline); {
+		ctx, cancel := context.WithTimeout(context.Background(), target.WaitTimeout)
 		ctx = metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", "warm-up", "x-mq-language", "GO")
 		began := time.Now()
 		_, err = v2.NewMessagingServiceClient(conn).QueryRoute(ctx, &v2.QueryRouteRequest{Topic: &v2.Resource{Name: "TBW102"}, Endpoints: &v2.Endpoints{}})

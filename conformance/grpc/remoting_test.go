@@ -154,5 +154,5 @@ func TestMetricsAndLogOfMqproxy(t *testing.T) {
 	require.Eventually(t, func() bool {
 		log, _ := os.ReadFile(filepath.Join(c.Home, "logs", "rocketmqlogs", "proxy.log"))
 		return strings.Contains(string(log), "rocketmq-proxy startup successfully")
-	}, target.Patience, 10*time.Millisecond)
+	}, target.WaitTimeout, 10*time.Millisecond)
 }

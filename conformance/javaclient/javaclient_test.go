@@ -99,7 +99,7 @@ func (j *client) newTopic(queues int32) string {
 // eventually waits until cond is true.
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	require.Eventually(t, cond, target.Patience, 10*time.Millisecond, what)
+	require.Eventually(t, cond, target.WaitTimeout, 10*time.Millisecond, what)
 }
 
 // stored waits until a topic has at least count messages and returns all of them.

@@ -85,7 +85,7 @@ func testStreams(t *testing.T, kind target.Kind, brokers int) {
 	for _, sources := range []int{1, 2, 4} {
 		_, err := jobs.Write([]byte{'\n'})
 		require.NoError(t, err)
-		require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Equal(t, sources*9, pulledQueues(t, all)) }, target.Patience, 200*time.Millisecond)
+		require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Equal(t, sources*9, pulledQueues(t, all)) }, target.WaitTimeout, 200*time.Millisecond)
 	}
 	for topic, bodies := range input {
 		for _, body := range bodies {
@@ -108,7 +108,7 @@ func testStreams(t *testing.T, kind target.Kind, brokers int) {
 				got = sumByKey(t, got)
 			}
 			assert.ElementsMatch(t, want[topic], got)
-		}, target.Patience, 200*time.Millisecond, topic)
+		}, target.WaitTimeout, 200*time.Millisecond, topic)
 	}
 	route, err := c.Route("count" + suffix + "-ROCKETMQ-COUNT-00004-shuffleTopic")
 	require.NoError(t, err)

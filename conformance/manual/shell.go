@@ -44,7 +44,7 @@ func (sh Shell) command(ctx context.Context, script string) *exec.Cmd {
 // Run runs a script that must succeed, and returns its output.
 func (sh Shell) Run(script string) string {
 	sh.T.Helper()
-	ctx, cancel := context.WithTimeout(sh.T.Context(), target.Patience)
+	ctx, cancel := context.WithTimeout(sh.T.Context(), target.WaitTimeout)
 	defer cancel()
 	out, err := sh.command(ctx, script).CombinedOutput()
 	require.NoError(sh.T, err, "%s\n%s", script, out)
@@ -56,7 +56,7 @@ func (sh Shell) RunUntil(script, expected string) {
 	sh.T.Helper()
 	file, err := os.Create(filepath.Join(sh.T.TempDir(), "output"))
 	require.NoError(sh.T, err)
-	ctx, cancel := context.WithTimeout(sh.T.Context(), target.Patience)
+	ctx, cancel := context.WithTimeout(sh.T.Context(), target.WaitTimeout)
 	cmd := sh.command(ctx, script)
 	cmd.Stdout, cmd.Stderr = file, file
 	exited := make(chan struct{})

@@ -122,7 +122,7 @@ const maxAttempts = 100
 // burst runs request for all clients at once. Each must succeed in the end, and no connection may fail.
 func burst(t *testing.T, name string, request func(ctx context.Context, i int) (rejected bool, err error)) {
 	t.Run(name, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), target.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), target.WaitTimeout)
 		defer cancel()
 		var all sync.WaitGroup
 		var rejections atomic.Int32
@@ -265,7 +265,7 @@ func TestServersLiveWithinTheirMemoryLimit(t *testing.T) {
 		return offset
 	}
 	want := maxOffset(master)
-	testkit.EventuallyWithin(t, target.Patience, func() bool { return maxOffset(slave) == want }, "the slave catches up")
+	testkit.EventuallyWithin(t, target.WaitTimeout, func() bool { return maxOffset(slave) == want }, "the slave catches up")
 	flood(t, "connections to the Broker", master)
 	flood(t, "connections to the NameServer", namesrv)
 }

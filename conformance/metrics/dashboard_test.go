@@ -57,7 +57,7 @@ func TestEveryQueryOfTheDashboardFindsData(t *testing.T) {
 				require.Contains(t, found[0].Metric, label[1], expr)
 			}
 		}
-	}, target.Patience, 200*time.Millisecond)
+	}, target.WaitTimeout, 200*time.Millisecond)
 }
 
 // startPrometheus starts a Prometheus that scrapes the Brokers, and returns its address.

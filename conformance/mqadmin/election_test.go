@@ -48,7 +48,7 @@ func (e elected) requireOutput(line, want string) {
 		java, err := e.java.run(time.Minute, e.words(line)...)
 		require.NoError(t, err)
 		require.Equal(t, lines(java), lines(ours))
-	}, target.Patience, 100*time.Millisecond, line)
+	}, target.WaitTimeout, 100*time.Millisecond, line)
 }
 
 // requireFirstEpoch checks the admin commands in a group's first epoch. It must pass with Java's controller and with

@@ -37,5 +37,5 @@ func TestExportedMetrics(t *testing.T) {
 		require.Contains(t, java, "%V5_5_0", "a consumer")
 		require.Empty(t, runTool(words...).err)
 		require.JSONEq(t, java, written())
-	}, target.Patience, time.Second)
+	}, target.WaitTimeout, time.Second)
 }

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	Producer = "org.apache.rocketmq.example.quickstart.Producer"
-	Consumer = "org.apache.rocketmq.example.quickstart.Consumer"
-	Names    = "localhost:9876"
-	Patience = target.Patience
+	Producer    = "org.apache.rocketmq.example.quickstart.Producer"
+	Consumer    = "org.apache.rocketmq.example.quickstart.Consumer"
+	Names       = "localhost:9876"
+	WaitTimeout = target.WaitTimeout
 )
 
 // User runs the commands of an installation in a fresh home directory.
@@ -92,7 +92,7 @@ func (u *User) Run(env []string, script string, args ...string) (int, string) {
 	u.t.Helper()
 	cmd := u.Command(script, args...)
 	cmd.Env = append(cmd.Env, env...)
-	timer := time.AfterFunc(Patience, func() { _ = cmd.Process.Kill() })
+	timer := time.AfterFunc(WaitTimeout, func() { _ = cmd.Process.Kill() })
 	defer timer.Stop()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -128,7 +128,7 @@ func (u *User) Produce(env ...string) {
 	require.Eventually(u.t, func() bool {
 		status, out := u.Run(nil, "mqadmin", "clusterList")
 		return status == 0 && strings.Contains(out, "DefaultCluster")
-	}, Patience, 50*time.Millisecond)
+	}, WaitTimeout, 50*time.Millisecond)
 	out := u.MustRun(env, "tools.sh", Producer)
 	require.Equal(u.t, 1000, len(sendOK.FindAllString(out, -1)), "the other output: %s", sendOK.ReplaceAllString(out, ""))
 }

@@ -86,7 +86,7 @@ func electedGroup(t *testing.T) (_ *target.Cluster, awaitMaster func(slaves int)
 		require.Eventually(t, func() bool {
 			group.Broker = target.MasterOf(members, slaves)
 			return group.Broker != nil
-		}, target.Patience, 20*time.Millisecond)
+		}, target.WaitTimeout, 20*time.Millisecond)
 	}
 	awaitMaster(2)
 	return &group, awaitMaster

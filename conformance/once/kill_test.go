@@ -26,8 +26,8 @@ func underLoad(t *testing.T, brokers []*target.Server, victim func() *target.Ser
 	client := newClient(t)
 	var retries atomic.Int64
 	send := func(body []byte) error {
-		for try, began := 0, time.Now(); time.Since(began) < target.Patience && !t.Failed(); try++ {
-			ctx, cancel := context.WithTimeout(t.Context(), target.Patience)
+		for try, began := 0, time.Now(); time.Since(began) < target.WaitTimeout && !t.Failed(); try++ {
+			ctx, cancel := context.WithTimeout(t.Context(), target.WaitTimeout)
 			resp, err := client.Call(ctx, brokers[try%len(brokers)].Addr, order("T", string(body), ""))
 			cancel()
 			if err == nil && resp.Code == protocol.Success {
@@ -87,7 +87,7 @@ func TestKillsOfElectedMastersLeaveNoDuplicates(t *testing.T) {
 		require.Eventually(t, func() bool {
 			group.Broker = target.MasterOf(members, 2)
 			return group.Broker != nil
-		}, target.Patience, 20*time.Millisecond)
+		}, target.WaitTimeout, 20*time.Millisecond)
 		return group.Broker
 	}
 	master()

@@ -22,7 +22,7 @@ func awaitBroker(t *testing.T, u *newcomer.User) {
 	require.Eventually(t, func() bool {
 		status, _ := u.Run(nil, "mqadmin", "--strict", "clusterList", "-c", "DefaultCluster")
 		return status == 0
-	}, newcomer.Patience, testPoll)
+	}, newcomer.WaitTimeout, testPoll)
 }
 
 func TestReadme(t *testing.T) {

@@ -81,7 +81,7 @@ func TestStandalone(t *testing.T) {
 		require.Eventually(t, func() bool {
 			out, err := both.Output()
 			return err == nil && strings.Contains(out, "127.0.0.1:10911] boot success. serializeType=JSON and name server is 127.0.0.1:9876")
-		}, newcomer.Patience, testPoll)
+		}, newcomer.WaitTimeout, testPoll)
 		u.Produce()
 		u.Consume()
 		require.Equal(t, 1000*(round+1), u.Stored())

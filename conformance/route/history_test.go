@@ -144,7 +144,7 @@ func TestHistories(t *testing.T) {
 				p.members[i] = members
 				p.master(i, 2)
 			}
-			report := switchover.Run(t, p, switchover.Options{Seed: 1, Kinds: c.kinds, Events: c.events, Timeout: target.Patience / 2})
+			report := switchover.Run(t, p, switchover.Options{Seed: 1, Kinds: c.kinds, Events: c.events, Timeout: target.WaitTimeout / 2})
 			t.Logf("%+v", report)
 			require.Equal(t, 2*len(c.kinds), report.Switches, "each group moves there and back")
 		})

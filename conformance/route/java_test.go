@@ -42,7 +42,7 @@ func sendKinds(t *testing.T, c *target.Cluster, topic string) int64 {
 	options := func(group string) []producer.Option {
 		return []producer.Option{
 			producer.WithNameServer([]string{c.Names.Addr}), producer.WithGroupName(group), producer.WithInstanceName(c.Names.Addr + group),
-			producer.WithSendMsgTimeout(target.Patience),
+			producer.WithSendMsgTimeout(target.WaitTimeout),
 		}
 	}
 	p, err := rocketmq.NewProducer(options("plain")...)

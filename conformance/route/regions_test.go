@@ -160,7 +160,7 @@ func (s sender) send(addr, topic string, queue int, batch bool, body []byte) err
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(target.Patience / 2); !cond(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout / 2); !cond(); time.Sleep(100 * time.Millisecond) {
 		require.True(t, time.Now().Before(deadline), what)
 	}
 }

@@ -123,7 +123,7 @@ func (g *group) awaitMaster(slaves int) *target.Server {
 	require.Eventually(g.t, func() bool {
 		g.Broker = target.MasterOf(g.members, slaves)
 		return g.Broker != nil
-	}, target.Patience, 50*time.Millisecond, "a master with %d in-sync slaves", slaves)
+	}, target.WaitTimeout, 50*time.Millisecond, "a master with %d in-sync slaves", slaves)
 	return g.Broker
 }
 
@@ -163,7 +163,7 @@ func (g *group) sendBacklog() map[position]uint32 {
 		resp, err := client.Call(g.t.Context(), g.Broker.Addr, req)
 		require.NoError(g.t, err)
 		if resp.Code != protocol.Success {
-			require.Less(g.t, time.Since(acked), target.Patience, "the time without an acknowledged send")
+			require.Less(g.t, time.Since(acked), target.WaitTimeout, "the time without an acknowledged send")
 			g.t.Logf("message %d: response code %d: %s", len(sent), resp.Code, resp.Remark)
 			time.Sleep(time.Second)
 			g.awaitMaster(1)
@@ -191,7 +191,7 @@ func (g *group) awaitRoom(phyOffset int64) {
 			_, missing := os.Stat(filepath.Join(store, "commitlog", file))
 			usage, err := vfs.OS.Usage(store)
 			return missing == nil && err == nil && usage.UsedRatio() < 0.8
-		}, target.Patience, 5*time.Millisecond, "free space and the file %s in %s", file, store)
+		}, target.WaitTimeout, 5*time.Millisecond, "free space and the file %s in %s", file, store)
 	}
 }
 
@@ -234,7 +234,7 @@ func (c *consumer) resume() {
 // await reads until one of c's counters has reached count. A queue may go back to a committed offset, but must not skip a
 // message.
 func (c *consumer) await(counter *int, count int) {
-	require.NoError(c.t, c.out.SetReadDeadline(time.Now().Add(target.Patience)))
+	require.NoError(c.t, c.out.SetReadDeadline(time.Now().Add(target.WaitTimeout)))
 	for *counter < count {
 		require.True(c.t, c.lines.Scan(), "the consumer has stopped at the offsets %v: %v", c.next, c.lines.Err())
 		var at position

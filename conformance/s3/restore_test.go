@@ -186,7 +186,7 @@ func (g *group) awaitArchived(objects archive.Objects, messages int) {
 			left -= q.Messages
 		}
 		return err == nil && left == 0
-	}, target.Patience, 200*time.Millisecond, "%d archived messages", messages)
+	}, target.WaitTimeout, 200*time.Millisecond, "%d archived messages", messages)
 }
 
 func (g *group) consumeAll(sent map[position]uint32) {

@@ -86,7 +86,7 @@ func startSeaweedFS(t *testing.T, prefix string) archive.Bucket {
 
 	bucket := archive.Bucket{Name: bucketName, Prefix: "ready/", Endpoint: "http://" + addrs["s3"], AccessKey: accessKey, SecretKey: secretKey}
 	probe := open(t, bucket)
-	require.Eventually(t, func() bool { return put(t.Context(), probe, "probe", "x") == nil }, target.Patience, 100*time.Millisecond, "a writable volume")
+	require.Eventually(t, func() bool { return put(t.Context(), probe, "probe", "x") == nil }, target.WaitTimeout, 100*time.Millisecond, "a writable volume")
 	bucket.Prefix = prefix
 	return bucket
 }

@@ -109,7 +109,7 @@ func TestRevocationEndsAReceiveAtAProxyWithOpenBrokers(t *testing.T) {
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
 	receiving.Go(func() {
-		status, messages := p.receiveFor(t, shop, "orders", "G", target.Patience)
+		status, messages := p.receiveFor(t, shop, "orders", "G", target.WaitTimeout)
 		if status.GetCode() != v2.Code_UNAUTHORIZED || messages > 0 {
 			t.Errorf("the deleted user got %v and %d messages", status, messages)
 		}

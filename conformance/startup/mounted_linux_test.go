@@ -68,17 +68,17 @@ func TestOthersGoOnWhileTheDiskWaits(t *testing.T) {
 	require.NoError(t, c.Broker.Start())
 	require.NoError(t, c.WaitRegistered())
 	require.NoError(t, c.CreateTopic("Disk", 1))
-	call := func(patience time.Duration, req *protocol.Command) (*protocol.Command, error) {
+	call := func(waitTimeout time.Duration, req *protocol.Command) (*protocol.Command, error) {
 		client := remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
 		defer func() { require.NoError(t, client.Close()) }()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		return client.Call(ctx, c.Broker.Addr, req)
 	}
-	send := func(patience time.Duration) (*protocol.Command, error) {
+	send := func(waitTimeout time.Duration) (*protocol.Command, error) {
 		req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: "p", Topic: "Disk", DefaultTopic: "TBW102", DefaultTopicQueueNums: 1})
 		req.Body = []byte("x")
-		return call(patience, req)
+		return call(waitTimeout, req)
 	}
 	resp, err := send(timeout)
 	require.NoError(t, err)
@@ -120,17 +120,17 @@ func TestRequestsAreServedWhileTheIndexDiskIsFrozen(t *testing.T) {
 	require.NoError(t, c.CreateTopic("Disk", 1))
 	client := remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
 	t.Cleanup(func() { require.NoError(t, client.Close()) })
-	call := func(patience time.Duration, req *protocol.Command) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	call := func(waitTimeout time.Duration, req *protocol.Command) error {
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		_, err := client.Call(ctx, c.Broker.Addr, req)
 		return err
 	}
-	sendAndQuery := func(patience time.Duration) error { // a query waits until the keys are indexed
+	sendAndQuery := func(waitTimeout time.Duration) error { // a query waits until the keys are indexed
 		send := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{ProducerGroup: "p", Topic: "Disk"})
 		send.Body = []byte("x")
 		require.NoError(t, call(timeout, send))
-		return call(patience, protocol.NewRequest(protocol.QueryMessage, &protocol.QueryMessageHeader{Topic: "Disk", Key: "k", MaxNum: 1}))
+		return call(waitTimeout, protocol.NewRequest(protocol.QueryMessage, &protocol.QueryMessageHeader{Topic: "Disk", Key: "k", MaxNum: 1}))
 	}
 	require.NoError(t, sendAndQuery(timeout))
 	freeze(t, index)

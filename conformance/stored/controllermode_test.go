@@ -151,7 +151,7 @@ func (w *writer) startJava(id int, class, config string) {
 
 func (w *writer) await(what string, done func() bool) {
 	w.t.Helper()
-	require.Eventually(w.t, done, target.Patience, 200*time.Millisecond, what)
+	require.Eventually(w.t, done, target.WaitTimeout, 200*time.Millisecond, what)
 }
 
 func (w *writer) fileOf(id int, name string) []byte {

@@ -99,7 +99,7 @@ func (w *writer) writeTables(p peer) {
 	p.sendAll("News", numbered(0, 2))
 	p.call(protocol.SetMessageRequestMode, []byte(`{"topic":"News","consumerGroup":"popper","mode":"POP"}`))
 	p.subscribeToBroadcast()
-	require.NoError(w.t, doctor.Dismiss(p.asker(), doctor.Finding{ID: "no-consumers/idle", Level: doctor.Watch}, "operator", 0))
+	require.NoError(w.t, doctor.Dismiss(p.admin(), doctor.Finding{ID: "no-consumers/idle", Level: doctor.Warning}, "operator", 0))
 
 	for _, body := range numbered(0, longLightQueue) {
 		p.send("Parent", 0, body, message.PropInnerMultiDispatch, "%LMQ%long")
@@ -130,8 +130,8 @@ func (w *writer) writeTables(p peer) {
 	p.call(protocol.DeleteSubscriptionGroup, nil, "groupName", "Bulk0")
 }
 
-func (p peer) asker() *adminclient.Asker {
-	return &adminclient.Asker{Ctx: p.t.Context(), Client: p.client, Names: []string{serverAddr(0)}, Clock: clockwork.NewRealClock(), Timeout: time.Minute}
+func (p peer) admin() *adminclient.Admin {
+	return &adminclient.Admin{Ctx: p.t.Context(), Client: p.client, Names: []string{serverAddr(0)}, Clock: clockwork.NewRealClock(), Timeout: time.Minute}
 }
 
 func (w *testbed) requireTables() {
@@ -190,7 +190,7 @@ func (w *testbed) knownBrokers() (members []string) {
 // requireNameServerState checks the known Brokers and the dismissed finding, before any Broker has registered.
 func (w *testbed) requireNameServerState() {
 	require.ElementsMatch(w.t, []string{"broker-a 0 " + serverAddr(1), "broker-a 1 " + serverAddr(2)}, w.knownBrokers())
-	dismissed := doctor.Look(*w.at(0).asker(), nil).Dismissed
+	dismissed := doctor.Look(*w.at(0).admin(), nil).Dismissed
 	require.Len(w.t, dismissed, 1)
 	require.Equal(w.t, "no-consumers/idle by operator", dismissed[0].ID+" by "+dismissed[0].By)
 }

@@ -184,7 +184,7 @@ func mustSend(t *testing.T, p rocketmq.Producer, topic string, count int) {
 // 30 s.
 func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	require.Eventually(t, cond, target.Patience, 10*time.Millisecond, what)
+	require.Eventually(t, cond, target.WaitTimeout, 10*time.Millisecond, what)
 }
 
 // stored waits until a topic has at least count messages and returns all of them. The wait is needed because the Java

@@ -31,7 +31,7 @@ func Consume(cmd *exec.Cmd, seen map[string]bool, count int) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	timer := time.AfterFunc(Patience, func() { _ = cmd.Process.Kill() })
+	timer := time.AfterFunc(WaitTimeout, func() { _ = cmd.Process.Kill() })
 	defer timer.Stop()
 	want := len(seen) + count
 	lines := bufio.NewReader(pipe)

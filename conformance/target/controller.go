@@ -88,7 +88,7 @@ func (c *Controllers) Addr() string {
 // Leader waits until a member serves requests as the leader, and returns it.
 func (c *Controllers) Leader() (*Server, error) {
 	var err error
-	for deadline := time.Now().Add(Patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(WaitTimeout); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		for _, m := range c.Members {
 			request := protocol.NewRequest(protocol.ControllerGetNextBrokerID, &protocol.NextBrokerIDHeader{BrokerName: "no-such-broker"})
 			if _, _, err = call[protocol.NextBrokerID](m.Addr, request); err == nil {

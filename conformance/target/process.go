@@ -54,7 +54,7 @@ func SpawnUntil(cmd *exec.Cmd, out string, ready func() bool) (*Process, error) 
 		p.err = cmd.Wait()
 		close(p.exited)
 	}()
-	deadline := time.After(Patience)
+	deadline := time.After(WaitTimeout)
 	for {
 		if ready() {
 			return p, nil
@@ -63,7 +63,7 @@ func SpawnUntil(cmd *exec.Cmd, out string, ready func() bool) (*Process, error) 
 		case <-p.exited:
 			return nil, fmt.Errorf("%s exited during startup: %s\n%s", filepath.Base(out), cmd.ProcessState, p.tail())
 		case <-deadline:
-			return nil, errors.Join(fmt.Errorf("%s did not start within %v\n%s", filepath.Base(out), Patience, p.tail()), p.Kill())
+			return nil, errors.Join(fmt.Errorf("%s did not start within %v\n%s", filepath.Base(out), WaitTimeout, p.tail()), p.Kill())
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
@@ -83,8 +83,8 @@ func (p *Process) Wait() error {
 	select {
 	case <-p.exited:
 		return nil
-	case <-time.After(Patience):
-		return errors.Join(fmt.Errorf("%s did not exit within %v\n%s", filepath.Base(p.out), Patience, p.tail()), p.Kill())
+	case <-time.After(WaitTimeout):
+		return errors.Join(fmt.Errorf("%s did not exit within %v\n%s", filepath.Base(p.out), WaitTimeout, p.tail()), p.Kill())
 	}
 }
 

@@ -43,7 +43,7 @@ func (r Rolling) Run(t *testing.T) {
 	}
 	await := func(what string, done func() bool) {
 		t.Helper()
-		require.Eventually(t, done, Patience, 100*time.Millisecond, what)
+		require.Eventually(t, done, WaitTimeout, 100*time.Millisecond, what)
 	}
 	consumed := func() (all []string) { // a lite pull consumer polls and commits only during this call
 		for _, received := range members {

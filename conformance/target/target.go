@@ -272,10 +272,10 @@ func (c *Cluster) Close(keep bool) error {
 	return err
 }
 
-// Patience is the timeout for every wait on a server or client. It is long because a Java Broker on a busy machine
+// WaitTimeout is the timeout for every wait on a server or client. It is long because a Java Broker on a busy machine
 // takes over 20 s to stop, and because a Java Broker that handles a heartbeat after the connection has closed keeps a
 // dead consumer, which holds its queues for two minutes.
-const Patience = 5 * time.Minute
+const WaitTimeout = 5 * time.Minute
 
 // running is a started server.
 type running interface {

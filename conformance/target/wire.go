@@ -82,16 +82,16 @@ func responseError(cmd, resp *protocol.Command) error {
 	return fmt.Errorf("%s: response code %d: %s", protocol.RequestName(cmd.Code), resp.Code, resp.Remark)
 }
 
-// poll calls cond until it returns true or Patience has passed.
+// poll calls cond until it returns true or WaitTimeout has passed.
 func poll(what string, cond func() (bool, error)) error {
-	deadline := time.Now().Add(Patience)
+	deadline := time.Now().Add(WaitTimeout)
 	for {
 		ok, err := cond()
 		if ok {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("timed out after %v waiting for %s", Patience, what), err)
+			return errors.Join(fmt.Errorf("timed out after %v waiting for %s", WaitTimeout, what), err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

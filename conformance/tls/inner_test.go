@@ -45,14 +45,14 @@ func awaitReplicated(t *testing.T, brokers ...*target.Server) {
 		tries++
 		at = field(brokers[tries%len(brokers)], send("secret"), "queueOffset")
 		return at != ""
-	}, target.Patience, pause, "a master accepts the message")
+	}, target.WaitTimeout, pause, "a master accepts the message")
 	var stored, end int
 	_, _ = fmt.Sscan(at, &stored)
 	for _, s := range brokers {
 		require.Eventually(t, func() bool {
 			_, err := fmt.Sscan(field(s, remotingtest.Request(protocol.GetMaxOffset, "topic=T queueId=0", ""), "offset"), &end)
 			return err == nil && end > stored
-		}, target.Patience, pause, s.Addr+" has the message")
+		}, target.WaitTimeout, pause, s.Addr+" has the message")
 	}
 }
 

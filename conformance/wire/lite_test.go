@@ -134,7 +134,7 @@ const (
 func (s *liteScript) pop(name, counts string, allow ...*rule) {
 	s.t.Helper()
 	call := func(side int, code int32, fields string) Exchange {
-		return s.sides[toBroker][side].Call(s.requests(code, fields, "")[side], s.form, target.Patience)
+		return s.sides[toBroker][side].Call(s.requests(code, fields, "")[side], s.form, target.WaitTimeout)
 	}
 	var got [2]Exchange
 	got[rocketd] = call(rocketd, protocol.PopLiteMessage, litePop+"maxMsgNum=2 pollTime=9000")
@@ -144,7 +144,7 @@ func (s *liteScript) pop(name, counts string, allow ...*rule) {
 		}
 		call(java, protocol.TriggerLiteDispatch, "group={group} clientId=c")
 		return false
-	}, target.Patience, 100*time.Millisecond, name)
+	}, target.WaitTimeout, 100*time.Millisecond, name)
 	s.compareResponses(name, protocol.PopLiteMessage, got, protocol.Success, allow...)
 	require.Equal(s.t, counts, got[rocketd].Response.Field("orderCountInfo"), name)
 	receipt := func(side int) string { return "0 " + got[side].Response.Field("popTime") + " 60000 999 0 broker-a 0 0" }

@@ -74,7 +74,7 @@ func (a *Audit) Watch(check Check) Check {
 		if !attempt.Recognised {
 			attempt.User, _ = c.Request().Field(protocol.ExtAccessKey)
 		}
-		return a.Refuse(attempt, err)
+		return a.Reject(attempt, err)
 	}
 }
 
@@ -95,8 +95,8 @@ type detailedError struct {
 func (e *detailedError) Error() string { return e.response.Error() }
 func (e *detailedError) Unwrap() error { return e.response }
 
-// Refuse logs a rejected request and returns err, or nil in a dry run.
-func (a *Audit) Refuse(attempt Attempt, err error) error {
+// Reject logs a rejected request and returns err, or nil in a dry run.
+func (a *Audit) Reject(attempt Attempt, err error) error {
 	reason := err.Error()
 	if detailed, ok := errors.AsType[*detailedError](err); ok {
 		reason = detailed.reason

@@ -43,7 +43,7 @@ func TestAuditLogIsRateLimitedPerAddress(t *testing.T) {
 	clock := clockwork.NewFakeClock()
 	audit := NewAudit(zerolog.New(&log), clock, DryRun{})
 	reject := func(user, from string) {
-		require.Error(t, audit.Refuse(Attempt{User: user, From: from}, permissionError(missingUsername)))
+		require.Error(t, audit.Reject(Attempt{User: user, From: from}, permissionError(missingUsername)))
 	}
 	lines := func() int { return strings.Count(log.String(), "\n") }
 	for port := range 1000 {

@@ -257,7 +257,7 @@ func (g *Guard) MayDecide(user, from, topic string) bool {
 	case !listed(g.Unsigned):
 		err = g.CheckPermission(user, from)
 	}
-	return err == nil || g.Audit.Refuse(Attempt{user, user != "", from, protocol.RequestName(protocol.CheckTransactionState)}, err) == nil
+	return err == nil || g.Audit.Reject(Attempt{user, user != "", from, protocol.RequestName(protocol.CheckTransactionState)}, err) == nil
 }
 
 // authorize checks that an account has the needed permissions. The account is nil if authentication was skipped.

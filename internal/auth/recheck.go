@@ -51,7 +51,7 @@ func (p *longPoll) recheck() error {
 	if err == nil || g.Audit == nil {
 		return err
 	}
-	return g.Audit.Refuse(Attempt{p.by.who.user.Username, who != nil, p.by.from, protocol.RequestName(p.code)}, err)
+	return g.Audit.Reject(Attempt{p.by.who.user.Username, who != nil, p.by.from, protocol.RequestName(p.code)}, err)
 }
 
 // current returns the present state of an account, or an error if it was deleted, disabled or given another password.

@@ -16,8 +16,8 @@ import (
 	"rocketd/protocol"
 )
 
-// Patience is the timeout of every Raw operation, long enough for a busy machine and the race detector.
-const Patience = time.Minute
+// WaitTimeout is the timeout of every Raw operation, long enough for a busy machine and the race detector.
+const WaitTimeout = time.Minute
 
 // Raw is the scripted peer.
 type Raw struct {
@@ -48,7 +48,7 @@ func (r *Raw) WriteFrame(cmd *protocol.Command) {
 // WriteRaw sends bytes.
 func (r *Raw) WriteRaw(b []byte) {
 	r.t.Helper()
-	_ = r.conn.SetWriteDeadline(time.Now().Add(Patience))
+	_ = r.conn.SetWriteDeadline(time.Now().Add(WaitTimeout))
 	if _, err := r.conn.Write(b); err != nil {
 		r.t.Fatalf("write: %v", err)
 	}
@@ -57,7 +57,7 @@ func (r *Raw) WriteRaw(b []byte) {
 // ReadFrame returns the next command in newly allocated memory.
 func (r *Raw) ReadFrame() *protocol.Command {
 	r.t.Helper()
-	_ = r.conn.SetReadDeadline(time.Now().Add(Patience))
+	_ = r.conn.SetReadDeadline(time.Now().Add(WaitTimeout))
 	var prefix [4]byte
 	if _, err := io.ReadFull(r.conn, prefix[:]); err != nil {
 		r.t.Fatalf("read length: %v", err)
@@ -80,7 +80,7 @@ func (r *Raw) ReadFrame() *protocol.Command {
 // ExpectClosed waits until the other side has closed, and fails when it sends anything more.
 func (r *Raw) ExpectClosed() {
 	r.t.Helper()
-	_ = r.conn.SetReadDeadline(time.Now().Add(Patience))
+	_ = r.conn.SetReadDeadline(time.Now().Add(WaitTimeout))
 	var b [1]byte
 	n, err := r.conn.Read(b[:])
 	switch {

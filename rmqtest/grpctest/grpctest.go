@@ -37,7 +37,7 @@ func Serve(t testing.TB, srv *rmqtest.Server) (endpoint string) {
 	cfg.GrpcServerPort = int32(l.Addr().(*net.TCPAddr).Port)
 	cfg.EnableTopicMessageTypeCheck = false // CreateTopic sets no message type
 	parts := testparts.Of(srv)
-	cfg.Door = parts.Broker.Config().Door
+	cfg.ConnLimiter = parts.Broker.Config().ConnLimiter
 	server, err := proxy.New(cfg, proxy.Deps{Brokers: proxy.Own(parts.Broker, nil, parts.Log), Guard: parts.Broker.Guard, Clock: parts.Clock, Log: parts.Log})
 	if err != nil {
 		t.Fatalf("grpctest: %v", err)

@@ -129,9 +129,9 @@ func (c *Committed) Add(a Offset) {
 	set(c.table, offsetKey{topic: a.Topic, group: a.Group}, a.QueueID, a.Offset)
 }
 
-// Told records that the master has accepted a consumer offset that was committed on this slave (see Ahead). The caller
+// Forwarded records that the master has accepted a consumer offset that was committed on this slave (see Ahead). The caller
 // must also Add the offset to any older snapshot that it has yet to pass to Follow.
-func (o *Offsets) Told(a Offset) {
+func (o *Offsets) Forwarded(a Offset) {
 	key := offsetKey{topic: a.Topic, group: a.Group}
 	s := o.shard(key)
 	s.mu.Lock()

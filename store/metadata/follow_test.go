@@ -46,7 +46,7 @@ func TestOffsetsCommittedOnASlaveAreKept(t *testing.T) {
 	require.Equal(t, []int64{50, 3, 5, -1}, []int64{at(o, "T"), at(o, "U"), at(o, "New"), at(o, "Gone")}, "the master has reset U and deleted Gone")
 
 	for _, a := range ahead {
-		o.Told(a)
+		o.Forwarded(a)
 		master.Add(a)
 	}
 	require.Empty(t, o.Ahead(master))

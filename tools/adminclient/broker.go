@@ -10,27 +10,27 @@ import (
 )
 
 // HAStatus returns the replication status of a master (with its slaves' offsets) or of a slave.
-func (a *Asker) HAStatus(addr string) (*protocol.HAStatus, error) {
+func (a *Admin) HAStatus(addr string) (*protocol.HAStatus, error) {
 	return Decode[protocol.HAStatus](a.CallBroker(addr, Request(protocol.GetBrokerHAStatus, protocol.Empty{})))
 }
 
 // Counted returns a Broker statistic, such as TOPIC_PUT_NUMS. The Broker rejects the request if it has no data yet.
-func (a *Asker) Counted(addr, name, key string) (*protocol.StatsData, error) {
+func (a *Admin) Counted(addr, name, key string) (*protocol.StatsData, error) {
 	return Decode[protocol.StatsData](a.CallServer(addr, Request(protocol.ViewBrokerStatsData, protocol.ViewStatsHeader{StatsName: name, StatsKey: key})))
 }
 
 // TopicsAt returns the configuration of all topics on a Broker.
-func (a *Asker) TopicsAt(addr string) (*protocol.TopicConfigTable, error) {
+func (a *Admin) TopicsAt(addr string) (*protocol.TopicConfigTable, error) {
 	return Decode[protocol.TopicConfigTable](a.CallBroker(addr, Request(protocol.GetAllTopicConfig, protocol.Empty{})))
 }
 
 // ProducersAt returns the producers that are connected to a Broker.
-func (a *Asker) ProducersAt(addr string) (*protocol.ProducerTable, error) {
+func (a *Admin) ProducersAt(addr string) (*protocol.ProducerTable, error) {
 	return Decode[protocol.ProducerTable](a.CallBroker(addr, Request(protocol.GetAllProducerInfo, protocol.Empty{})))
 }
 
 // ConfigAt returns a server's configuration. code is GetBrokerConfig or the NameServer's equivalent.
-func (a *Asker) ConfigAt(addr string, code int32) (map[string]string, error) {
+func (a *Admin) ConfigAt(addr string, code int32) (map[string]string, error) {
 	resp, err := a.CallBroker(addr, Request(code, protocol.Empty{}))
 	if err != nil {
 		return nil, err

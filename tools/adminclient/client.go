@@ -29,9 +29,9 @@ type Caller interface {
 	Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error)
 }
 
-// Asker is the admin client for one mqadmin command or one console page. Methods that take a Broker address are safe
+// Admin is the admin client for one mqadmin command or one console page. Methods that take a Broker address are safe
 // for concurrent use; methods that query a NameServer are not.
-type Asker struct {
+type Admin struct {
 	Ctx         context.Context
 	Client      Caller
 	Names       []string // NameServer addresses
@@ -47,7 +47,7 @@ type Asker struct {
 }
 
 // Send sends a request to addr and returns the response, whatever its response code.
-func (a *Asker) Send(addr string, req *protocol.Command) (*protocol.Command, error) {
+func (a *Admin) Send(addr string, req *protocol.Command) (*protocol.Command, error) {
 	ctx, cancel := clockwork.WithTimeout(a.Ctx, a.Clock, a.Timeout)
 	defer cancel()
 	resp, err := a.Client.Call(ctx, addr, req)
@@ -58,7 +58,7 @@ func (a *Asker) Send(addr string, req *protocol.Command) (*protocol.Command, err
 }
 
 // CallBroker sends a request to a Broker. A response code other than Success becomes an MQBrokerException.
-func (a *Asker) CallBroker(addr string, req *protocol.Command) (*protocol.Command, error) {
+func (a *Admin) CallBroker(addr string, req *protocol.Command) (*protocol.Command, error) {
 	resp, err := rpc.Check(a.Send(addr, req))
 	if rejected, ok := errors.AsType[*protocol.Error](err); ok {
 		err = BrokerFailure(&protocol.Command{Code: rejected.Code, Remark: rejected.Remark}, addr)
@@ -67,7 +67,7 @@ func (a *Asker) CallBroker(addr string, req *protocol.Command) (*protocol.Comman
 }
 
 // CallServer is like CallBroker, but reports an error response as an MQClientException, as Java does for some requests.
-func (a *Asker) CallServer(addr string, req *protocol.Command) (*protocol.Command, error) {
+func (a *Admin) CallServer(addr string, req *protocol.Command) (*protocol.Command, error) {
 	resp, err := rpc.Check(a.Send(addr, req))
 	if rejected, ok := errors.AsType[*protocol.Error](err); ok {
 		err = CodedFailure(rejected.Code, rejected.Remark)
@@ -103,7 +103,7 @@ func Decode[T any](resp *protocol.Command, err error) (*T, error) {
 	return v, nil
 }
 
-func (a *Asker) RuntimeInfo(addr string) (map[string]string, error) {
+func (a *Admin) RuntimeInfo(addr string) (map[string]string, error) {
 	table, err := Decode[protocol.KVTable](a.CallBroker(addr, Request(protocol.GetBrokerRuntimeInfo, protocol.Empty{})))
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ type DeadLetters struct {
 }
 
 // DeadLettersAt returns the state of a consumer group's dead-letter queue on one Broker.
-func (a *Asker) DeadLettersAt(at Holder, group string) (DeadLetters, error) {
+func (a *Admin) DeadLettersAt(at Holder, group string) (DeadLetters, error) {
 	d := DeadLetters{Queue: protocol.MessageQueue{Topic: message.DLQTopic(group), BrokerName: at.Name}, Addr: at.Addr}
 	stats, err := a.TopicStatsAt(at.Addr, d.Queue.Topic)
 	if err != nil {
@@ -37,8 +37,8 @@ func (a *Asker) DeadLettersAt(at Holder, group string) (DeadLetters, error) {
 }
 
 // Committed returns a consumer group's committed offset in a queue, or 0 if it has none.
-func (a *Asker) Committed(addr, group string, mq protocol.MessageQueue) (int64, error) {
-	offset, err := a.AskOffset(addr, Request(protocol.QueryConsumerOffset, protocol.QueryConsumerOffsetHeader{ConsumerGroup: group, Topic: mq.Topic, QueueID: mq.QueueID}))
+func (a *Admin) Committed(addr, group string, mq protocol.MessageQueue) (int64, error) {
+	offset, err := a.QueryOffset(addr, Request(protocol.QueryConsumerOffset, protocol.QueryConsumerOffsetHeader{ConsumerGroup: group, Topic: mq.Topic, QueueID: mq.QueueID}))
 	if CodeOf(err) == protocol.QueryNotFound {
 		return 0, nil
 	}
@@ -46,7 +46,7 @@ func (a *Asker) Committed(addr, group string, mq protocol.MessageQueue) (int64, 
 }
 
 // MarkSeen marks the dead letters before offset end as seen, creating SeenGroup if necessary.
-func (a *Asker) MarkSeen(d DeadLetters, end int64) error {
+func (a *Admin) MarkSeen(d DeadLetters, end int64) error {
 	err := a.Commit(d.Addr, SeenGroup, d.Queue.Topic, 0, end)
 	if CodeOf(err) != protocol.SubscriptionGroupNotExist {
 		return err

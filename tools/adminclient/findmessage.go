@@ -36,7 +36,7 @@ type Query struct {
 }
 
 // Query returns the matching messages, Broker by Broker. If a Broker fails, the others' results are still returned.
-func (a *Asker) Query(q Query) ([]*Message, error) {
+func (a *Admin) Query(q Query) ([]*Message, error) {
 	from := RouteTopic(q.Topic, q.Cluster)
 	route, err := a.Route(from)
 	if err != nil {
@@ -76,7 +76,7 @@ func ClientCode(code int32, text string, err error) error {
 }
 
 // QueryAt returns the matching messages on one Broker. No match is not an error.
-func (a *Asker) QueryAt(at Holder, q Query) ([]*Message, error) {
+func (a *Admin) QueryAt(at Holder, q Query) ([]*Message, error) {
 	header := protocol.QueryMessageHeader{Topic: q.Topic, Key: q.Key, MaxNum: q.Most, BeginTimestampMs: q.FromMs, EndTimestampMs: q.ToMs, IndexType: q.Kind, LastKey: q.After}
 	isLMQ := strings.HasPrefix(q.Topic, message.LMQPrefix)
 	if isLMQ {
@@ -110,7 +110,7 @@ func (q Query) matches(m *Message, isLMQ bool) bool {
 }
 
 // FindByID finds a message by its offset message ID or, failing that, by the unique ID that the producer assigned.
-func (a *Asker) FindByID(cluster, topic, id string) (*Message, error) {
+func (a *Admin) FindByID(cluster, topic, id string) (*Message, error) {
 	if host, offset, err := message.ParseOffsetMsgID(id); err == nil {
 		found, err := a.findByOffsetID(cluster, topic, id, host.String(), offset)
 		if found != nil || err != nil {
@@ -129,7 +129,7 @@ func (a *Asker) FindByID(cluster, topic, id string) (*Message, error) {
 
 // findByOffsetID queries the Broker at the address in an offset message ID, and then the topic's other Brokers, because
 // a Broker's address may have changed since it stored the message.
-func (a *Asker) findByOffsetID(cluster, topic, id, addr string, offset int64) (*Message, error) {
+func (a *Admin) findByOffsetID(cluster, topic, id, addr string, offset int64) (*Message, error) {
 	name, err := a.NameAt(addr)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (a *Asker) findByOffsetID(cluster, topic, id, addr string, offset int64) (*
 }
 
 // MessageAt returns the message at an offset of a Broker's commit log.
-func (a *Asker) MessageAt(at Holder, topic string, offset int64) (*Message, error) {
+func (a *Admin) MessageAt(at Holder, topic string, offset int64) (*Message, error) {
 	resp, err := a.CallBroker(at.Addr, Request(protocol.ViewMessageByID, protocol.ViewMessageHeader{Topic: topic, PhyOffset: offset}))
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 )
 
 // Readers returns the consumer groups of a topic, according to the first of its Brokers that responds.
-func (a *Asker) Readers(route *protocol.TopicRoute, topic string) ([]string, error) {
+func (a *Admin) Readers(route *protocol.TopicRoute, topic string) ([]string, error) {
 	list, err := FirstAnswer(route, func(addr string) (*protocol.GroupList, error) {
 		return Decode[protocol.GroupList](a.CallBroker(addr, Request(protocol.QueryTopicConsumeByWho, protocol.TopicConsumersHeader{Topic: topic})))
 	})
@@ -27,7 +27,7 @@ func (a *Asker) Readers(route *protocol.TopicRoute, topic string) ([]string, err
 }
 
 // Consumers returns the online members of a consumer group, according to the first Broker that has any.
-func (a *Asker) Consumers(group string) (*protocol.ConsumerConnection, error) {
+func (a *Admin) Consumers(group string) (*protocol.ConsumerConnection, error) {
 	route, err := a.Route(message.RetryTopic(group))
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (a *Asker) Consumers(group string) (*protocol.ConsumerConnection, error) {
 }
 
 // ConsumersAt returns the members of a consumer group that are connected to one Broker.
-func (a *Asker) ConsumersAt(addr, group string) (*protocol.ConsumerConnection, error) {
+func (a *Admin) ConsumersAt(addr, group string) (*protocol.ConsumerConnection, error) {
 	found, err := Decode[protocol.ConsumerConnection](a.CallBroker(addr, Request(protocol.GetConsumerConnectionList, protocol.ConsumerConnectionHeader{ConsumerGroup: group})))
 	if err == nil && len(found.ConnectionSet) == 0 {
 		return nil, CodedFailure(protocol.ConsumerNotOnline, "Not found the consumer group connection")
@@ -46,7 +46,7 @@ func (a *Asker) ConsumersAt(addr, group string) (*protocol.ConsumerConnection, e
 
 // ConsumeStats returns a consumer group's offsets and TPS, merged from all its Brokers. An empty topic means all
 // topics.
-func (a *Asker) ConsumeStats(cluster, group, topic string) (*protocol.ConsumeStats, error) {
+func (a *Admin) ConsumeStats(cluster, group, topic string) (*protocol.ConsumeStats, error) {
 	routes := []string{message.RetryTopic(group)}
 	if topic != "" {
 		routes = append(routes, topic, message.RetryTopic(group+"_"+topic))
@@ -110,25 +110,25 @@ func (r *DirectResult) String() string {
 }
 
 // ConsumeDirectly makes the Broker deliver a message to one specific consumer.
-func (a *Asker) ConsumeDirectly(m *Message, topic, group, clientID string) (*DirectResult, error) {
+func (a *Admin) ConsumeDirectly(m *Message, topic, group, clientID string) (*DirectResult, error) {
 	return Decode[DirectResult](a.CallServer(m.Holder.Addr, Request(protocol.ConsumeMessageDirectly, protocol.ConsumeDirectlyHeader{
 		ConsumerGroup: group, ClientID: clientID, Topic: topic, MsgID: m.MsgID,
 	})))
 }
 
 // ConsumeStatsAt returns a consumer group's offsets and TPS on one Broker. An empty topic means all topics.
-func (a *Asker) ConsumeStatsAt(addr, group, topic string) (*protocol.ConsumeStats, error) {
+func (a *Admin) ConsumeStatsAt(addr, group, topic string) (*protocol.ConsumeStats, error) {
 	return Decode[protocol.ConsumeStats](a.CallBroker(addr, Request(protocol.GetConsumeStats, protocol.ConsumeStatsHeader{ConsumerGroup: group, Topic: topic})))
 }
 
 // AllConsumeStats returns all groups' offsets on one Broker. It is expensive: the Broker reads a message per queue.
-func (a *Asker) AllConsumeStats(addr string, orderedOnly bool) (*protocol.BrokerConsumeStats, error) {
+func (a *Admin) AllConsumeStats(addr string, orderedOnly bool) (*protocol.BrokerConsumeStats, error) {
 	return Decode[protocol.BrokerConsumeStats](a.CallServer(addr, Request(protocol.GetBrokerConsumeStats, protocol.BrokerConsumeStatsHeader{IsOrder: orderedOnly})))
 }
 
 // Commit sets a consumer group's offset in a queue. Online consumers are not notified.
 // It replaces a pending offset reset, or fails if the Broker cannot do that.
-func (a *Asker) Commit(addr, group, topic string, queueID int32, offset int64) error {
+func (a *Admin) Commit(addr, group, topic string, queueID int32, offset int64) error {
 	req := Request(protocol.UpdateConsumerOffset, protocol.UpdateConsumerOffsetHeader{
 		ConsumerGroup: group, Topic: topic, QueueID: queueID, CommitOffset: offset,
 	})
@@ -141,7 +141,7 @@ func (a *Asker) Commit(addr, group, topic string, queueID int32, offset int64) e
 }
 
 // AgesAt returns, for each queue, the age of the group's oldest unconsumed message, measured with the Broker's clock.
-func (a *Asker) AgesAt(addr, group, topic string) (map[int32]time.Duration, error) {
+func (a *Admin) AgesAt(addr, group, topic string) (map[int32]time.Duration, error) {
 	spans, err := Decode[protocol.ConsumeTimeSpans](a.CallBroker(addr, Request(protocol.QueryConsumeTimeSpan, protocol.ConsumeTimeSpanHeader{Topic: topic, Group: group})))
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ type Message struct {
 type Holder struct{ Name, Addr string }
 
 // readMessages decodes the commit log records in a Broker's response.
-func (a *Asker) readMessages(body []byte, from Holder) ([]*Message, error) {
+func (a *Admin) readMessages(body []byte, from Holder) ([]*Message, error) {
 	var all []*Message
 	for len(body) > 0 {
 		m := &Message{Holder: from}

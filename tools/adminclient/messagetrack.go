@@ -25,7 +25,7 @@ func (t MessageTrack) String() string {
 }
 
 // Tracks returns the consumption status of a message for each consumer group of its topic.
-func (a *Asker) Tracks(m *Message) ([]MessageTrack, error) {
+func (a *Admin) Tracks(m *Message) ([]MessageTrack, error) {
 	route, err := a.Route(m.Topic)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (a *Asker) Tracks(m *Message) ([]MessageTrack, error) {
 	return all, nil
 }
 
-func (a *Asker) track(m *Message, group string) MessageTrack {
+func (a *Admin) track(m *Message, group string) MessageTrack {
 	t := MessageTrack{ConsumerGroup: group, TrackType: "UNKNOWN"}
 	online, err := a.Consumers(group)
 	if err != nil {
@@ -86,7 +86,7 @@ func Filtered(group *protocol.ConsumerConnection, m *Message) bool {
 }
 
 // consumed reports whether the consumer group's offset is past the message.
-func (a *Asker) consumed(m *Message, group string) (bool, error) {
+func (a *Admin) consumed(m *Message, group string) (bool, error) {
 	stats, err := a.ConsumeStats("", group, "")
 	if err != nil {
 		return false, err

@@ -18,7 +18,7 @@ import (
 // CallNameServer tries the NameServers in turn and returns the first successful response. If none succeeds, it returns
 // the first error response, or else a network error. The NameServer that responded is tried first from then on, so a
 // hung NameServer costs only one timeout.
-func (a *Asker) CallNameServer(req *protocol.Command) (*protocol.Command, error) {
+func (a *Admin) CallNameServer(req *protocol.Command) (*protocol.Command, error) {
 	var failed, rejection error
 	rejectedBy, first := "", a.preferred
 	for i := range a.Names {
@@ -53,7 +53,7 @@ func ErrNoNames() error {
 }
 
 // CallAllNameServers sends an update to every NameServer, continuing after failures, and returns all errors.
-func (a *Asker) CallAllNameServers(req *protocol.Command) error {
+func (a *Admin) CallAllNameServers(req *protocol.Command) error {
 	if len(a.Names) == 0 {
 		_, err := a.CallNameServer(req)
 		return err
@@ -67,7 +67,7 @@ func (a *Asker) CallAllNameServers(req *protocol.Command) error {
 }
 
 // warnMismatch reports that one NameServer lacks data that another has.
-func (a *Asker) warnMismatch(addr, what string) {
+func (a *Admin) warnMismatch(addr, what string) {
 	a.Warn(fmt.Errorf("name server %s %s: namesrvAddr of every broker must list all name servers", addr, what))
 }
 
@@ -78,7 +78,7 @@ type nameServerResponse[T any] struct {
 }
 
 // queryAllNameServers queries every NameServer. One that fails is skipped in later calls, unless all of them failed.
-func queryAllNameServers[T any](a *Asker, code int32) (all []nameServerResponse[T], err error) {
+func queryAllNameServers[T any](a *Admin, code int32) (all []nameServerResponse[T], err error) {
 	for _, addr := range a.Names {
 		if slices.Contains(a.unreachable, addr) {
 			continue
@@ -100,8 +100,8 @@ func queryAllNameServers[T any](a *Asker, code int32) (all []nameServerResponse[
 	return nil, err
 }
 
-// reportMissing warns about entries that some NameServers have and others lack, at most once for each Asker.
-func (a *Asker) reportMissing(what string, have map[string][]string) {
+// reportMissing warns about entries that some NameServers have and others lack, at most once for each Admin.
+func (a *Admin) reportMissing(what string, have map[string][]string) {
 	if a.reportedMismatch {
 		return
 	}
@@ -132,7 +132,7 @@ func setOf(names []string) map[string]bool {
 }
 
 // Clusters returns the clusters and Brokers, merged from all NameServers.
-func (a *Asker) Clusters() (*protocol.ClusterInfo, error) {
+func (a *Admin) Clusters() (*protocol.ClusterInfo, error) {
 	responses, err := queryAllNameServers[protocol.ClusterInfo](a, protocol.GetBrokerClusterInfo)
 	if err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func (a *Asker) Clusters() (*protocol.ClusterInfo, error) {
 }
 
 // AllTopics returns the sorted topic names, merged from all NameServers.
-func (a *Asker) AllTopics() ([]string, error) {
+func (a *Admin) AllTopics() ([]string, error) {
 	responses, err := queryAllNameServers[protocol.TopicList](a, protocol.GetAllTopicListFromNameServer)
 	if err != nil {
 		return nil, err

@@ -27,8 +27,8 @@ type Pulled struct {
 	Messages   []*Message
 }
 
-// AskOffset sends a request to a Broker and returns the "offset" field of the response.
-func (a *Asker) AskOffset(addr string, req *protocol.Command) (int64, error) {
+// QueryOffset sends a request to a Broker and returns the "offset" field of the response.
+func (a *Admin) QueryOffset(addr string, req *protocol.Command) (int64, error) {
 	resp, err := a.CallBroker(addr, req)
 	if err != nil {
 		return 0, err
@@ -56,7 +56,7 @@ type Stored struct {
 func (s *Stored) Safe() bool { return s.Status == sendStatus[protocol.Success] }
 
 // Store sends a message to a Broker.
-func (a *Asker) Store(addr string, header protocol.SendHeader, body []byte) (*Stored, error) {
+func (a *Admin) Store(addr string, header protocol.SendHeader, body []byte) (*Stored, error) {
 	header.Logical = new(false) // a physical queue, also of a static topic
 	req := protocol.NewRequest[protocol.SendHeader](protocol.SendMessageV2, nil)
 	req.Fields, req.Body = protocol.CodecOf[protocol.SendHeader]("v2").Append(nil, &header), body
@@ -83,7 +83,7 @@ type Reading struct {
 }
 
 // Pull reads messages from a queue without joining the consumer group's rebalancing or committing an offset.
-func (a *Asker) Pull(addr string, mq protocol.MessageQueue, r Reading) (*Pulled, error) {
+func (a *Admin) Pull(addr string, mq protocol.MessageQueue, r Reading) (*Pulled, error) {
 	resp, err := a.Send(addr, Request(protocol.PullMessage, protocol.PullHeader{
 		ConsumerGroup: cmp.Or(r.Group, message.ToolsConsumerGroup), Topic: mq.Topic, QueueID: mq.QueueID, QueueOffset: r.Offset, MaxMsgNums: r.Most,
 		SysFlag: protocol.PullFlagSubscription, Subscription: r.Subscription, ExpressionType: protocol.ExpressionTag,
@@ -114,12 +114,12 @@ func (a *Asker) Pull(addr string, mq protocol.MessageQueue, r Reading) (*Pulled,
 }
 
 // Span returns the offset range of a queue between two times. A time of 0 means the minimum or maximum offset.
-func (a *Asker) Span(addr string, mq protocol.MessageQueue, fromMs, toMs int64) (from, to int64, err error) {
+func (a *Admin) Span(addr string, mq protocol.MessageQueue, fromMs, toMs int64) (from, to int64, err error) {
 	at := func(ms int64, req *protocol.Command) (int64, error) {
 		if ms > 0 {
 			req = Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: mq.Topic, QueueID: mq.QueueID, TimestampMs: ms})
 		}
-		return a.AskOffset(addr, req)
+		return a.QueryOffset(addr, req)
 	}
 	from, err = at(fromMs, Request(protocol.GetMinOffset, protocol.GetMinOffsetHeader{Topic: mq.Topic, QueueID: mq.QueueID}))
 	if err != nil {
@@ -130,12 +130,12 @@ func (a *Asker) Span(addr string, mq protocol.MessageQueue, fromMs, toMs int64) 
 }
 
 // TopicStatsAt returns the minimum and maximum offsets of a topic's queues on one Broker.
-func (a *Asker) TopicStatsAt(addr, topic string) (*protocol.TopicStats, error) {
+func (a *Admin) TopicStatsAt(addr, topic string) (*protocol.TopicStats, error) {
 	return Decode[protocol.TopicStats](a.CallBroker(addr, Request(protocol.GetTopicStatsInfo, protocol.TopicStatsHeader{Topic: topic})))
 }
 
 // Read calls each for the messages from offset from up to, but excluding, end, until each returns false.
-func (a *Asker) Read(addr string, mq protocol.MessageQueue, from, end int64, each func(*Message) bool) error {
+func (a *Admin) Read(addr string, mq protocol.MessageQueue, from, end int64, each func(*Message) bool) error {
 	for from < end {
 		got, err := a.Pull(addr, mq, Reading{Subscription: protocol.SubscribeAll, Offset: from, Most: int32(min(end-from, PullBatch))})
 		if err != nil || got.NextOffset <= from {

@@ -14,12 +14,12 @@ import (
 	"rocketd/protocol/message"
 )
 
-func (a *Asker) Route(topic string) (*protocol.TopicRoute, error) {
+func (a *Admin) Route(topic string) (*protocol.TopicRoute, error) {
 	return Decode[protocol.TopicRoute](a.CallNameServer(Request(protocol.GetRouteInfoByTopic, protocol.RouteHeader{Topic: topic})))
 }
 
 // NameAt returns the name of the Broker that is registered with addr, or "" if there is none.
-func (a *Asker) NameAt(addr string) (string, error) {
+func (a *Admin) NameAt(addr string) (string, error) {
 	info, err := a.Clusters()
 	if err != nil {
 		return "", err

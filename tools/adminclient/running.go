@@ -22,7 +22,7 @@ import (
 )
 
 // Running returns a consumer's runtime status, through the first Broker of its group that can reach the consumer.
-func (a *Asker) Running(group, clientID string, stack bool) (*RunningInfo, error) {
+func (a *Admin) Running(group, clientID string, stack bool) (*RunningInfo, error) {
 	route, err := a.Route(message.RetryTopic(group))
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (a *Asker) Running(group, clientID string, stack bool) (*RunningInfo, error
 }
 
 // RunningAt returns a consumer's runtime status, which the Broker at addr fetches from the client.
-func (a *Asker) RunningAt(addr, group, clientID string, stack bool) (*RunningInfo, error) {
+func (a *Admin) RunningAt(addr, group, clientID string, stack bool) (*RunningInfo, error) {
 	header := protocol.ConsumerRunningInfoHeader{ConsumerGroup: group, ClientID: clientID, JstackEnable: stack}
 	resp, err := a.CallServer(addr, Request(protocol.GetConsumerRunningInfo, header))
 	if err != nil {

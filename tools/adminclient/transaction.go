@@ -30,12 +30,12 @@ type Undecided struct {
 
 // UndecidedAt returns a Broker's pending transactions by producer group. complete is false if there are too many half
 // messages to read; the result then includes only transactions that the Broker has already checked.
-func (a *Asker) UndecidedAt(at Holder) (all []*Undecided, complete bool, err error) {
+func (a *Admin) UndecidedAt(at Holder) (all []*Undecided, complete bool, err error) {
 	return a.UndecidedIn(at, "")
 }
 
 // UndecidedIn is UndecidedAt for the transactions of one topic, or of all topics if realTopic is empty.
-func (a *Asker) UndecidedIn(at Holder, realTopic string) (all []*Undecided, complete bool, err error) {
+func (a *Admin) UndecidedIn(at Holder, realTopic string) (all []*Undecided, complete bool, err error) {
 	complete = true
 	read := func(topic string, each func(*Message)) error {
 		mq := protocol.MessageQueue{Topic: topic, BrokerName: at.Name}

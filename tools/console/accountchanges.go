@@ -35,7 +35,7 @@ func (rq *request) accountSteps(change any, apply func(rq *request, addr string)
 			if s.stage = 2; rq.cluster.Serving(b.Name) == b {
 				s.err = masterError(b)
 			}
-		case addr == rq.deps.Broker.ToldAddr():
+		case addr == rq.deps.Broker.AdvertisedAddr():
 			s.stage = 1
 		}
 		steps = append(steps, s)
@@ -123,7 +123,7 @@ func (rq *request) planUser() (*plan, error) {
 		command("createUser", "-p", "PASSWORD", "-t", user.UserType)
 	} else if command("updateUser", "-t", user.UserType); user.Password != "" {
 		change = append(change, i18n.T("new password"))
-		p.notice(doctor.Watch, i18n.T("Clients that use the old password will be rejected."))
+		p.notice(doctor.Warning, i18n.T("Clients that use the old password will be rejected."))
 		command("updateUser", "-p", "PASSWORD")
 	}
 	command("updateUser", "-s", user.UserStatus)
@@ -168,7 +168,7 @@ func (rq *request) planDeleteUser() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{title: i18n.T("Delete user {1}", name), back: "users", destructive: true, commands: []string{rq.command("deleteUser", "-c", rq.deps.Cluster, "-u", name)}}
-	p.notice(doctor.Wrong, i18n.T("Clients that use this account will be rejected. This cannot be undone."))
+	p.notice(doctor.Critical, i18n.T("Clients that use this account will be rejected. This cannot be undone."))
 	return p, p.setSteps(rq.accountSteps(i18n.T("delete the user and its ACL entries"), func(rq *request, addr string) error {
 		_, err := rq.userAt(addr, name)
 		if err == nil {
@@ -222,7 +222,7 @@ func (rq *request) planACL() (*plan, error) {
 			return nil, reject(http.StatusBadRequest, i18n.T("Invalid name: {1}", err))
 		}
 		for _, old := range customEntries(resource, versions...) {
-			p.notice(doctor.Watch, i18n.T("This replaces the entry: {1}", describeEntry(old)))
+			p.notice(doctor.Warning, i18n.T("This replaces the entry: {1}", describeEntry(old)))
 		}
 		entry := protocol.PolicyEntry{Resource: resource, Actions: actions, SourceIPs: ips, Decision: decision}
 		body.Policies[0].Entries, change = append(body.Policies[0].Entries, entry), append(change, describeEntry(entry))

@@ -104,7 +104,7 @@ func (rq *request) accounts() (*page, error) {
 	}
 	p := &page{Nav: "users", Title: i18n.T("Users"), Lead: i18n.T("Accounts and ACLs of the cluster {1}.", rq.deps.Cluster)}
 	if rq.deps.Broker.Guard() == nil {
-		p.notice(doctor.Watch, i18n.T("Access control is disabled on this Broker. Users and ACLs take effect with authenticationEnabled=true and authorizationEnabled=true."))
+		p.notice(doctor.Warning, i18n.T("Access control is disabled on this Broker. Users and ACLs take effect with authenticationEnabled=true and authorizationEnabled=true."))
 	}
 	if rq.mayChange() {
 		p.Actions = []cell{{Text: i18n.T("Create user…"), Link: "user"}}
@@ -115,7 +115,7 @@ func (rq *request) accounts() (*page, error) {
 		account, _ := findAccount(tables, name) // cannot fail: the name comes from these tables
 		link := userLink(name)
 		if !acl.Agree(name, tables...) {
-			link.Level, link.Note = doctor.Watch, i18n.T("differs between masters")
+			link.Level, link.Note = doctor.Warning, i18n.T("differs between masters")
 		}
 		s.add(link, text(optionText(userTypes, account.User.UserType)), text(optionText(userStatuses, account.User.UserStatus)), text(len(entriesOf(account))))
 	}
@@ -153,7 +153,7 @@ func (rq *request) account() (*page, error) {
 	if acl.Agree(name, tables...) {
 		p.add(rq.policyTable(i18n.T("ACL entries"), name, account))
 	} else {
-		p.notice(doctor.Watch, i18n.T("This user differs between the masters. A change on this page is applied to all of them."))
+		p.notice(doctor.Warning, i18n.T("This user differs between the masters. A change on this page is applied to all of them."))
 		for i, table := range tables {
 			s := section{Title: brokers[i], Lead: i18n.T("This master does not have the user.")}
 			if own, ok := table[name]; ok {

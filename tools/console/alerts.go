@@ -31,7 +31,7 @@ const (
 // alert is the state of a finding that has been reported.
 type alert struct {
 	webhook.Alert              // the alert as it was last sent to the webhook
-	level         doctor.Level // the highest severity reported so far; Fine if the webhook has dropped the alert
+	level         doctor.Level // the highest severity reported so far; OK if the webhook has dropped the alert
 	isGroup       bool
 	flapping      bool
 	absentSince   time.Time
@@ -58,7 +58,7 @@ func (a *alerter) observe(s *doctor.Snapshot) {
 	a.waiting = 0
 	for _, id := range a.dropped() { // fire or resolve these again
 		if known := a.alerts[id]; known != nil && (known.resolvedAt.IsZero() || s.At.Sub(known.absentSince) < maxResolvedAge) {
-			known.level, known.resolvedAt = doctor.Fine, time.Time{}
+			known.level, known.resolvedAt = doctor.OK, time.Time{}
 		}
 	}
 	present := make(map[string]bool, len(s.Findings))
@@ -99,7 +99,7 @@ func (a *alerter) fire(s *doctor.Snapshot, f *doctor.Finding, group string) {
 	translate := a.language.Text
 	next := &alert{level: f.Level, isGroup: f.Group != nil, flapping: known != nil && (!open || known.flapping), Alert: webhook.Alert{
 		Status: webhook.Firing, ID: f.ID, Type: f.Kind, Severity: strings.ToLower(i18n.English.Text(f.Level.Label())), Subject: f.Subject,
-		Summary: translate(f.What), Evidence: translate(f.Evidence), Advice: translate(f.WayOut), StartsAt: f.Since.Truncate(time.Second),
+		Summary: translate(f.What), Evidence: translate(f.Evidence), Advice: translate(f.Remedy), StartsAt: f.Since.Truncate(time.Second),
 		URL: f.Page, Group: group, Name: translate(strings.TrimPrefix(f.ID, f.Kind+"/")),
 	}}
 	if open {

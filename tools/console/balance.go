@@ -15,7 +15,7 @@ import (
 )
 
 func (rq *request) balanceTable(g *doctor.Group) section {
-	balance := doctor.ReadBalance(&rq.Asker, g)
+	balance := doctor.ReadBalance(&rq.Admin, g)
 	s := section{Title: i18n.T("Message balance"), Empty: i18n.T("Nothing to show."), Columns: []column{textColumn(i18n.T("Topic"))}}
 	for _, label := range balance.Columns {
 		s.Columns = append(s.Columns, numberColumn(label))
@@ -48,7 +48,7 @@ func (rq *request) discardTables(title i18n.Phrase, all []doctor.Discards) []sec
 			topic = topicLink(d.Topic)
 		}
 		if !d.Intended() {
-			cause.Level = doctor.Watch
+			cause.Level = doctor.Warning
 		}
 		if d.Group != "" || d.Topic == "" || rq.authorize(rq.viewer, remoting.OnTopic(d.Topic, protocol.Get)) == nil {
 			if cause.Note = d.Remark; d.Client != "" {

@@ -40,7 +40,7 @@ func (rq *request) brokers() (*page, error) {
 			name.Note = b.Cluster
 		}
 		if b.Err != nil {
-			state := cell{Text: i18n.T("no response"), Level: doctor.Wrong, Note: b.Err}
+			state := cell{Text: i18n.T("no response"), Level: doctor.Critical, Note: b.Err}
 			if f, err := rq.findFinding(rq.missingBrokerID(b)); err == nil && rq.mayChange() {
 				state.More = []cell{{Text: i18n.T("Decommission…"), Plan: values("change", "dismiss", "id", f.ID, "duration", "0")}}
 			}
@@ -57,7 +57,7 @@ func (rq *request) brokers() (*page, error) {
 	for _, ns := range rq.cluster.NameServers {
 		state := text(i18n.T("online"))
 		if ns.Err != nil {
-			state = cell{Text: i18n.T("no response"), Level: doctor.Wrong, Note: ns.Err}
+			state = cell{Text: i18n.T("no response"), Level: doctor.Critical, Note: ns.Err}
 		}
 		nameServers.add(text(ns.Addr), state)
 	}
@@ -81,9 +81,9 @@ func (rq *request) archiveSections() []section {
 		state, oldest := text(i18n.T("OK")), dash
 		switch {
 		case a.Damaged > 0:
-			state = cell{Text: i18n.T("damaged"), Level: doctor.Wrong, Note: a.DamagedObject}
+			state = cell{Text: i18n.T("damaged"), Level: doctor.Critical, Note: a.DamagedObject}
 		case a.Error != "" || a.ReadError != "":
-			state = cell{Text: i18n.T("failing"), Level: doctor.Watch, Note: cmp.Or(a.Error, a.ReadError)}
+			state = cell{Text: i18n.T("failing"), Level: doctor.Warning, Note: cmp.Or(a.Error, a.ReadError)}
 		case !a.Known:
 			state = text(i18n.T("loading"))
 		}
@@ -131,13 +131,13 @@ func (rq *request) brokerState(b *doctor.Broker) cell {
 	state, change := text(i18n.T("writable")), cell{Text: i18n.T("Disable writes…"), Plan: values("change", "writing", "broker", b.Name)}
 	switch {
 	case b.ID == adminclient.MasterID && b.ReadOnly:
-		state, change.Text = cell{Text: i18n.T("writes disabled"), Level: doctor.Watch}, i18n.T("Enable writes…")
+		state, change.Text = cell{Text: i18n.T("writes disabled"), Level: doctor.Warning}, i18n.T("Enable writes…")
 		change.Plan.Set("allow", "true")
-	case b.Disk().Level == doctor.Wrong:
-		state = cell{Text: i18n.T("rejects sends"), Level: doctor.Wrong}
+	case b.Disk().Level == doctor.Critical:
+		state = cell{Text: i18n.T("rejects sends"), Level: doctor.Critical}
 	case b.ID == adminclient.MasterID:
 	case rq.cluster.Serving(b.Name).ID != adminclient.MasterID:
-		state = cell{Text: i18n.T("no master"), Level: doctor.Wrong}
+		state = cell{Text: i18n.T("no master"), Level: doctor.Critical}
 	case rq.cluster.BytesBehind(b) > 0:
 		state = text(i18n.T("{1} behind", i18n.Bytes(rq.cluster.BytesBehind(b))))
 	default:
@@ -175,15 +175,15 @@ func (rq *request) planWritePerm() (*plan, error) {
 		p.title, p.commands = i18n.T("Enable writes to {1}", b.Name), []string{rq.command("addWritePerm", "-b", b.Name)}
 		req = adminclient.Request(protocol.AddWritePermOfBroker, protocol.AddWritePermHeader{BrokerName: b.Name})
 		if len(readOnly) > 0 {
-			p.notice(doctor.Watch, i18n.T("This also makes these read-only topics writable in the topic routes: {1}", strings.Join(readOnly, ", ")))
+			p.notice(doctor.Warning, i18n.T("This also makes these read-only topics writable in the topic routes: {1}", strings.Join(readOnly, ", ")))
 		}
 	} else {
 		p.title, p.commands = i18n.T("Disable writes to {1}", b.Name), []string{rq.command("wipeWritePerm", "-b", b.Name)}
 		req = adminclient.Request(protocol.WipeWritePermOfBroker, protocol.WipeWritePermHeader{BrokerName: b.Name})
 		if len(exclusive) > 0 {
-			p.notice(doctor.Wrong, i18n.T("Sends to these topics will fail: {1}", strings.Join(exclusive, ", ")))
+			p.notice(doctor.Critical, i18n.T("Sends to these topics will fail: {1}", strings.Join(exclusive, ", ")))
 		}
-		p.notice(doctor.Watch, i18n.T("Consumers are not affected. Writes stay disabled until you enable them or the Broker restarts."))
+		p.notice(doctor.Warning, i18n.T("Consumers are not affected. Writes stay disabled until you enable them or the Broker restarts."))
 	}
 	p.execute = func(rq *request, o *outcome) error {
 		o.result = i18n.T("The NameServers are updated. Producers follow within 30 s.")

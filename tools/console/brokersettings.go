@@ -162,7 +162,7 @@ func (rq *request) planBrokerConfig() (*plan, error) {
 			steps = append(steps, configStep(b, key, configs[i][key], value))
 			p.commands = append(p.commands, rq.command("updateBrokerConfig", "-b", b.Addr, "-k", key, "-v", value))
 			if !isRocketd(configs[i]) {
-				p.notice(doctor.Watch, i18n.T("A Java Broker accepts any setting, but applies many of them only after a restart."))
+				p.notice(doctor.Warning, i18n.T("A Java Broker accepts any setting, but applies many of them only after a restart."))
 			}
 		}
 	}

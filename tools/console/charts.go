@@ -213,7 +213,7 @@ func (rq *request) chartsTable() (*page, error) {
 		p.Actions = append(p.Actions, cell{Text: r.label, Link: rq.with("range", r.name)})
 	}
 	for _, note := range h.notes {
-		p.notice(doctor.Watch, note)
+		p.notice(doctor.Warning, note)
 	}
 	s := section{Lead: h.resolution(), Columns: []column{textColumn(i18n.T("Time"))}}
 	from, end := rq.pageRange(&s, int64(len(h.without)))

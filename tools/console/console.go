@@ -94,7 +94,7 @@ const (
 // Broker is the Broker that runs in the console's process.
 type Broker interface {
 	Handle(ctx context.Context, peer remoting.Peer, cmd *protocol.Command) (*protocol.Command, error)
-	ToldAddr() string
+	AdvertisedAddr() string
 	NameServers() []string
 	Guard() *auth.Guard // nil if access control is disabled
 }
@@ -167,8 +167,8 @@ func (c *Console) panicked(work func()) bool {
 	return err != nil
 }
 
-func (c *Console) asker(ctx context.Context, caller adminclient.Caller) adminclient.Asker {
-	return adminclient.Asker{
+func (c *Console) admin(ctx context.Context, caller adminclient.Caller) adminclient.Admin {
+	return adminclient.Admin{
 		Ctx: ctx, Client: caller, Names: c.deps.Broker.NameServers(), Clock: c.deps.Clock, Timeout: cmp.Or(c.deps.Timeout, adminclient.CallTimeout),
 		Warn: func(error) {}, Fail: func(error) {}, // pages query each Broker separately and report the failures themselves
 	}
@@ -191,7 +191,7 @@ func (c *Console) acquireCPU() (done func()) {
 // request is the state of one HTTP request.
 type request struct {
 	*Console
-	adminclient.Asker
+	adminclient.Admin
 	w       http.ResponseWriter
 	r       *http.Request
 	path    string
@@ -287,7 +287,7 @@ func (rq *request) dispatch() (*page, error) {
 			caller.Skip(b.Addr, b.Err)
 		}
 	}
-	rq.Asker = rq.asker(ctx, caller)
+	rq.Admin = rq.admin(ctx, caller)
 	return pages[route](rq)
 }
 
@@ -347,5 +347,5 @@ func (rq *request) errorPage(err error) *page {
 	if status == http.StatusForbidden {
 		rq.withUser(rq.rejections.Warn()).Str("why", i18n.English.Text(reason)).Msg("refused")
 	}
-	return &page{status: status, Title: i18n.T("Request failed"), Notices: []cell{{Text: reason, Level: doctor.Wrong}}}
+	return &page{status: status, Title: i18n.T("Request failed"), Notices: []cell{{Text: reason, Level: doctor.Critical}}}
 }

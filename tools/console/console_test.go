@@ -37,9 +37,9 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 type noBroker struct{ Broker }
 
-func (noBroker) ToldAddr() string      { return "" }
-func (noBroker) NameServers() []string { return []string{admintest.Names} }
-func (noBroker) Guard() *auth.Guard    { return nil }
+func (noBroker) AdvertisedAddr() string { return "" }
+func (noBroker) NameServers() []string  { return []string{admintest.Names} }
+func (noBroker) Guard() *auth.Guard     { return nil }
 
 type fakeCluster struct{ *admintest.Cluster }
 
@@ -58,7 +58,7 @@ func largeCluster() (*Console, *admintest.Cluster) {
 	}
 	c := New(web.DefaultConsoleConfig(), Deps{Broker: noBroker{}, Clock: clockwork.NewRealClock()})
 	c.client = fakeCluster{cluster}
-	a := c.asker(context.Background(), cluster)
+	a := c.admin(context.Background(), cluster)
 	a.Timeout = 50 * time.Millisecond // only the hanging Broker runs into this timeout
 	before := doctor.Look(a, nil)
 	cluster.Brokers["broker-0:1"].Hangs = true
@@ -170,11 +170,11 @@ func TestAnOldSnapshotGivesNoAllClear(t *testing.T) {
 			get(c, w, "")
 			return w.Body.String()
 		}
-		c.watcher.latest = doctor.Look(c.asker(t.Context(), cluster), nil)
+		c.watcher.latest = doctor.Look(c.admin(t.Context(), cluster), nil)
 		time.Sleep(10 * time.Minute) // no poll completes
 		require.Contains(t, overview(), "Checking the cluster…")
 		require.NotContains(t, overview(), "Nothing is wrong")
-		c.watcher.latest = doctor.Look(c.asker(t.Context(), cluster), c.watcher.latest)
+		c.watcher.latest = doctor.Look(c.admin(t.Context(), cluster), c.watcher.latest)
 		require.Contains(t, overview(), "Nothing is wrong")
 	})
 }
@@ -194,7 +194,7 @@ func TestMessagesInAreNotEstimatedBeforeTheRatesWereQueried(t *testing.T) {
 	b := &admintest.Broker{Name: "a", Status: map[string]string{"putTps": "65.0 65.0 65.0"}}
 	c := New(web.DefaultConsoleConfig(), Deps{Broker: noBroker{}, Clock: clockwork.NewRealClock()})
 	c.client = fakeCluster{&admintest.Cluster{Brokers: map[string]*admintest.Broker{"a:1": b}}}
-	rq := &request{Console: c, cluster: doctor.Look(c.asker(t.Context(), c.client), nil), rates: &clusterRates{}}
+	rq := &request{Console: c, cluster: doctor.Look(c.admin(t.Context(), c.client), nil), rates: &clusterRates{}}
 	require.Equal(t, tile{i18n.T("Messages in/s"), dash}, rq.messageRates(nil)[0])
 }
 
@@ -204,7 +204,7 @@ func TestTheBrokersPageShowsArchives(t *testing.T) {
 	c.client = fakeCluster{&admintest.Cluster{Brokers: map[string]*admintest.Broker{"a:1": b}}}
 	pageWith := func(report string) string {
 		b.Status = map[string]string{diagnostics.Field: report}
-		c.watcher.latest, c.watcher.viewed = doctor.Look(c.asker(t.Context(), c.client), nil), time.Now()
+		c.watcher.latest, c.watcher.viewed = doctor.Look(c.admin(t.Context(), c.client), nil), time.Now()
 		w := httptest.NewRecorder()
 		get(c, w, "brokers")
 		return w.Body.String()

@@ -25,7 +25,7 @@ func (rq *request) deadLetterSummary() *page {
 		n, all, newest := g.DeadLetters()
 		name := cell{Text: g.Name, Link: pageURL("dead", "group", g.Name)}
 		if n > 0 {
-			name.Level = doctor.Watch
+			name.Level = doctor.Warning
 		}
 		s.add(name, sum(n, g.Silent), sum(all, g.Silent), rq.age(newest.UnixMilli()))
 	}

@@ -87,9 +87,9 @@ func (rq *request) planDeleteTopic() (*plan, error) {
 	p.Tiles = []tile{
 		{i18n.T("Messages"), sum(stats.stored, stats.unreachable)}, {i18n.T("Newest"), rq.age(stats.newestMs)}, {i18n.T("Consumer groups"), text(len(t.Readers))},
 	}
-	p.notice(doctor.Wrong, i18n.T("The messages in the topic's queues and the offsets of its consumer groups will be deleted. This cannot be undone."))
+	p.notice(doctor.Critical, i18n.T("The messages in the topic's queues and the offsets of its consumer groups will be deleted. This cannot be undone."))
 	if len(t.Readers) > 0 {
-		p.notice(doctor.Watch, i18n.T("Dead letters are kept, and retries other than those of POP are still delivered."))
+		p.notice(doctor.Warning, i18n.T("Dead letters are kept, and retries other than those of POP are still delivered."))
 	}
 	rq.previewPending(p, &inCluster)
 	return p, p.setSteps(rq.deleteTopicSteps(name, cluster, 0))
@@ -116,7 +116,7 @@ func (rq *request) previewPending(p *plan, t *doctor.Topic) {
 		}
 		whenDue := text(i18n.T("Deleted with the topic."))
 		if rocketdVersion(b) == "" {
-			whenDue = cell{Text: i18n.T("Not deleted: stored when due, so they can appear in a new topic of this name."), Level: doctor.Watch}
+			whenDue = cell{Text: i18n.T("Not deleted: stored when due, so they can appear in a new topic of this name."), Level: doctor.Warning}
 		}
 		delayed, partial, err := rq.countDelayed(b, t.Name)
 		add(i18n.T("delayed"), delayed, partial, cmp.Or(b.Err, err), whenDue)
@@ -134,7 +134,7 @@ func (rq *request) previewPending(p *plan, t *doctor.Topic) {
 			half += int64(u.Count)
 		}
 		add(i18n.T("half (transaction)"), half, !complete, err,
-			cell{Text: i18n.T("Not deleted: stored when committed, so they can appear in a new topic of this name."), Level: doctor.Watch})
+			cell{Text: i18n.T("Not deleted: stored when committed, so they can appear in a new topic of this name."), Level: doctor.Warning})
 	})
 	for _, s := range rows {
 		table.Rows = append(table.Rows, s.Rows...)

@@ -270,7 +270,7 @@ func (e *editor[C]) step(rq *request, p *plan, name string, stored storedConfig[
 	}
 	p.commands = append(p.commands, rq.command(append(e.command(&sent), "-b", addr)...))
 	for _, risk := range e.risks(cmp.Or(old, next), next) {
-		p.notice(doctor.Watch, risk)
+		p.notice(doctor.Warning, risk)
 	}
 	return step{
 		server: stored.broker.Name, change: changes,

@@ -20,9 +20,9 @@ func (rq *request) failoverSections() (sections []section) {
 		master := text(g.Master())
 		switch {
 		case g.Recovering:
-			master.Level = doctor.Watch
+			master.Level = doctor.Warning
 		case g.MasterAddr == "":
-			master.Level = doctor.Wrong
+			master.Level = doctor.Critical
 		}
 		inSync, others := g.Replicas()
 		groups.add(text(g.Name), master, text(strconv.FormatInt(g.MasterEpoch, 10)), text(inSync), text(others))
@@ -33,9 +33,9 @@ func (rq *request) failoverSections() (sections []section) {
 			state := text(c.Role(m))
 			switch {
 			case m.Err != nil:
-				state.Level, state.Note = doctor.Wrong, m.Err
+				state.Level, state.Note = doctor.Critical, m.Err
 			case c.Leader == nil:
-				state.Level = doctor.Watch
+				state.Level = doctor.Warning
 			}
 			controllers.add(cell{Text: m.Addr, Note: c.Name}, state)
 		}

@@ -53,7 +53,7 @@ func (rq *request) noteTable() section {
 	}
 	for _, equal := range doctor.GroupEqual(rq.cluster.Noted) {
 		for _, f := range first(maxEqualShown, equal) {
-			s.add(cell{Text: f.Subject, Note: f.What, Link: f.Page}, cell{Text: rq.findingCard(f).Evidence, Note: f.WayOut})
+			s.add(cell{Text: f.Subject, Note: f.What, Link: f.Page}, cell{Text: rq.findingCard(f).Evidence, Note: f.Remedy})
 		}
 	}
 	return s
@@ -96,7 +96,7 @@ func (rq *request) findingCard(f doctor.Finding) findingCard {
 		f.Evidence = i18n.T("Details require the Get permission on this topic.")
 	}
 	card := findingCard{Finding: f}
-	if f.Level != doctor.Fine && rq.mayChange() && rq.path != "dismiss" && rq.path != "plan" {
+	if f.Level != doctor.OK && rq.mayChange() && rq.path != "dismiss" && rq.path != "plan" {
 		card.Dismiss = pageURL("dismiss", "id", f.ID)
 	}
 	return card
@@ -155,14 +155,14 @@ func (rq *request) planDismiss() (*plan, error) {
 		if duration == 0 {
 			p.title = i18n.T("Decommission {1}", f.Subject)
 		}
-		p.notice(doctor.Watch, i18n.T("The Broker, its topics and its lag are ignored until it registers again."))
+		p.notice(doctor.Warning, i18n.T("The Broker, its topics and its lag are ignored until it registers again."))
 	} else {
-		p.notice(doctor.Watch, i18n.T("The finding is hidden for all users and for mqadmin doctor, unless it becomes more severe."))
+		p.notice(doctor.Warning, i18n.T("The finding is hidden for all users and for mqadmin doctor, unless it becomes more severe."))
 	}
 	p.execute = func(rq *request, o *outcome) error {
-		rq.Warn = func(err error) { o.notice(doctor.Watch, err) }
+		rq.Warn = func(err error) { o.notice(doctor.Warning, err) }
 		o.result, o.details = i18n.T("The finding is dismissed. You can undo this on the overview."), f.ID
-		return doctor.Dismiss(&rq.Asker, f, rq.viewer.name, duration)
+		return doctor.Dismiss(&rq.Admin, f, rq.viewer.name, duration)
 	}
 	return p, nil
 }
@@ -177,9 +177,9 @@ func (rq *request) planUndismiss() (*plan, error) {
 	}
 	p := &plan{title: i18n.T("Report {1} again", id), back: "./", commands: []string{rq.command("doctor", "--undismiss", id)}}
 	p.execute = func(rq *request, o *outcome) error {
-		rq.Warn = func(err error) { o.notice(doctor.Watch, err) }
+		rq.Warn = func(err error) { o.notice(doctor.Warning, err) }
 		o.result = i18n.T("The change was applied.")
-		return doctor.Undismiss(&rq.Asker, id)
+		return doctor.Undismiss(&rq.Admin, id)
 	}
 	return p, nil
 }

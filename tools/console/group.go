@@ -80,7 +80,7 @@ func (rq *request) group() (*page, error) {
 	return p, nil
 }
 
-var beyondTheEnd = cell{Text: i18n.T("offset is beyond the end of the queue"), Level: doctor.Watch}
+var beyondTheEnd = cell{Text: i18n.T("offset is beyond the end of the queue"), Level: doctor.Warning}
 
 func lagOf(at protocol.ConsumeOffset) int64 { return max(at.BrokerOffset-at.ConsumerOffset, 0) }
 
@@ -102,8 +102,8 @@ func (rq *request) queueTable(g *doctor.Group, offsets map[protocol.MessageQueue
 			position := []string{"topic", mq.Topic, "broker", mq.BrokerName, "queue", decimal(mq.QueueID), "offset", decimal(next)}
 			state = cell{Text: i18n.T("Next message"), Link: pageURL("message", position...)}
 			if oldest = durationCell(q.Oldest); (q.StandsStill() || q.BlockedByMessage()) && q.Offset == at.ConsumerOffset {
-				if state = (cell{Text: i18n.T("stalled"), Level: doctor.Watch, More: []cell{state}}); q.StandsStill() {
-					state.Level = doctor.Wrong
+				if state = (cell{Text: i18n.T("stalled"), Level: doctor.Warning, More: []cell{state}}); q.StandsStill() {
+					state.Level = doctor.Critical
 				}
 				if rq.mayChange() && q.BlockedByMessage() {
 					skip := values("change", "offsets", "group", g.Name, "topic", mq.Topic, "to", "places", "place", formatPosition(mq, next+1))
@@ -138,7 +138,7 @@ func (rq *request) consumerTable(g *doctor.Group) (section, map[protocol.Message
 	if len(clients) < g.Consumers() {
 		s.Links = []cell{text(i18n.T("{1} to {2} of {3}", 1, len(clients), g.Consumers()))}
 	}
-	infos, inTime, quick := make([]*adminclient.RunningInfo, len(clients)), rq.searchBudget(), rq.Asker
+	infos, inTime, quick := make([]*adminclient.RunningInfo, len(clients)), rq.searchBudget(), rq.Admin
 	quick.Timeout = searchTime
 	adminclient.Each(clients, func(i int, c protocol.Connection) {
 		if inTime() {
@@ -151,7 +151,7 @@ func (rq *request) consumerTable(g *doctor.Group) (section, map[protocol.Message
 	ofGroup := adminclient.RunningInfo{SubscriptionSet: slices.Collect(maps.Values(g.Online.SubscriptionTable))}
 	for i, c := range clients {
 		name := cell{Text: c.ClientID, Link: pageURL("consumer", "group", g.Name, "client", clientKey(c.ClientID))}
-		started, topics := dash, cell{Text: i18n.T("no response"), Level: doctor.Watch}
+		started, topics := dash, cell{Text: i18n.T("no response"), Level: doctor.Warning}
 		if info := infos[i]; info != nil {
 			ms, _ := strconv.ParseInt(string(info.Properties["PROP_CONSUMER_START_TIMESTAMP"]), 10, 64)
 			started, topics = rq.age(ms), text(cmp.Or(info.Topics(), ofGroup.Topics()))

@@ -151,9 +151,9 @@ func (rq *request) planDeleteGroup() (*plan, error) {
 	_, dead, _ := g.DeadLetters()
 	p := &plan{title: i18n.T("Delete group {1}", name), back: "groups", destructive: true, commands: []string{rq.command("deleteSubGroup", "-c", cluster, "-g", name, "-r", "true")}}
 	p.Tiles = []tile{{i18n.T("Lag"), sum(g.Lag, g.Silent)}, {i18n.T("Dead letters"), sum(dead, g.Silent)}, {i18n.T("Consumers"), rq.consumerCount(g)}}
-	p.notice(doctor.Wrong, i18n.T("The group's offsets, retries and dead letters will be deleted. This cannot be undone."))
+	p.notice(doctor.Critical, i18n.T("The group's offsets, retries and dead letters will be deleted. This cannot be undone."))
 	if g.Consumers() > 0 {
-		p.notice(doctor.Watch, i18n.T("Consumers are still connected. Stop them first, or they may create the group again."))
+		p.notice(doctor.Warning, i18n.T("Consumers are still connected. Stop them first, or they may create the group again."))
 	}
 	return p, p.setSteps(steps)
 }

@@ -87,7 +87,7 @@ func (rq *request) isLocal() bool {
 // are shared between ports, so the name is unique to the Broker.
 func (rq *request) cookie(value string) *http.Cookie {
 	return &http.Cookie{
-		Name: fmt.Sprintf("rocketd-%08x", uint32(compat.HashString(rq.deps.Broker.ToldAddr()))), Value: value,
+		Name: fmt.Sprintf("rocketd-%08x", uint32(compat.HashString(rq.deps.Broker.AdvertisedAddr()))), Value: value,
 		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: rq.r.TLS != nil || rq.r.Header.Get("X-Forwarded-Proto") == "https",
 	}
 }
@@ -182,7 +182,7 @@ func (rq *request) loginPage(status int, failure any) *page {
 		p.add(section{Lead: i18n.T("Without a password, run this command on the Broker's machine to get a login link:"), Code: "rocketd console link"})
 	}
 	if failure != nil {
-		p.Notices = []cell{{Text: failure, Level: doctor.Wrong}}
+		p.Notices = []cell{{Text: failure, Level: doctor.Critical}}
 	}
 	return p
 }

@@ -71,7 +71,7 @@ type faultyBroker struct {
 	fault     func()
 }
 
-func (b faultyBroker) ToldAddr() string { return b.localAddr }
+func (b faultyBroker) AdvertisedAddr() string { return b.localAddr }
 
 func (b faultyBroker) Handle(ctx context.Context, _ remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
 	return b.Call(ctx, b.localAddr, req)

@@ -34,7 +34,7 @@ func errNoMessage() error {
 
 // messageByID finds a message by its offset message ID.
 func (rq *request) messageByID(broker, topic, id string) (*adminclient.Message, error) {
-	m, err := messagetrack.ByOffsetID(&rq.Asker, rq.cluster, broker, topic, id)
+	m, err := messagetrack.ByOffsetID(&rq.Admin, rq.cluster, broker, topic, id)
 	if m == nil {
 		return nil, cmp.Or(err, errNoMessage())
 	}
@@ -107,7 +107,7 @@ func (rq *request) planConsumeDirectly() (*plan, error) {
 	m.Body = nil
 	p := &plan{title: i18n.T("Deliver 1 message to a consumer of {1}", group), back: messageLink(m).Link}
 	p.commands = []string{rq.command("queryMsgById", "-t", m.Topic, "-i", m.MsgID, "-g", group, "-d", client)}
-	p.notice(doctor.Watch, i18n.T("The consumer may process the message twice, because the group's offsets do not change."))
+	p.notice(doctor.Warning, i18n.T("The consumer may process the message twice, because the group's offsets do not change."))
 	p.add(section{Facts: []tile{{i18n.T("Message"), messageLink(m)}, {i18n.T("Consumer"), text(client)}}})
 	p.execute = func(rq *request, o *outcome) error {
 		rq.Timeout, o.details = pageTimeout, i18n.English.Text(i18n.List{m.MsgID, client})

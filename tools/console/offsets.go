@@ -212,7 +212,7 @@ func (rq *request) planOffsets() (*plan, error) {
 	online := 0
 	for _, part := range parts {
 		if b := part.Broker; b.Err != nil || b.ID != adminclient.MasterID {
-			p.notice(doctor.Wrong, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", b.Name))
+			p.notice(doctor.Critical, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", b.Name))
 			continue
 		}
 		s, err := rq.planBrokerReset(part.Broker, r)
@@ -243,13 +243,13 @@ func (rq *request) planOffsets() (*plan, error) {
 		p.Tiles = append(p.Tiles, tile{i18n.T("{1} ({2})", i18n.T("Time"), i18n.Zone(time.UnixMilli(r.timeMs))), text(time.UnixMilli(r.timeMs))})
 	}
 	if redelivered > 0 {
-		p.notice(doctor.Watch, i18n.T("Consumers will receive messages a second time. Consumers that deduplicate ignore them unless you clear their records first (once.Forget)."))
+		p.notice(doctor.Warning, i18n.T("Consumers will receive messages a second time. Consumers that deduplicate ignore them unless you clear their records first (once.Forget)."))
 	}
 	if skipped > 0 {
-		p.notice(doctor.Watch, i18n.T("The group will never receive the skipped messages unless you undo the reset."))
+		p.notice(doctor.Warning, i18n.T("The group will never receive the skipped messages unless you undo the reset."))
 	}
 	if uncommitted > 0 {
-		p.notice(doctor.Watch, i18n.T("The redelivered messages include {1} that consumers have pulled, and may have processed, but not committed. That number grows while they keep pulling.", uncommitted))
+		p.notice(doctor.Warning, i18n.T("The redelivered messages include {1} that consumers have pulled, and may have processed, but not committed. That number grows while they keep pulling.", uncommitted))
 	}
 	table.Lead = i18n.T("The counts include messages that the group's filter does not match. {1}",
 		i18n.T("If the offsets move by more than {1} before you confirm, you get a new preview.", tolerance))
@@ -302,7 +302,7 @@ func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome
 			} else {
 				err = rq.Commit(s.broker.Addr, r.group, r.topic, m.mq.QueueID, m.to)
 			}
-			result := cell{Text: err, Level: doctor.Wrong}
+			result := cell{Text: err, Level: doctor.Critical}
 			if err == nil {
 				result, record = text(i18n.T("reset")), append(record, fmt.Sprintf("%s from %d to %d", queueName(m.mq), m.from, m.to))
 			}

@@ -19,25 +19,25 @@ func (rq *request) overview() (*page, error) {
 	p := &page{Nav: "./", Live: true, Lead: rq.cluster.Extent(), Tiles: rq.totals()}
 	critical := 0
 	for i := range found {
-		if found[i].Level == doctor.Wrong {
+		if found[i].Level == doctor.Critical {
 			critical++
 		}
 	}
 	switch warnings := len(found) - critical; {
 	case critical > 0 && warnings > 0:
-		p.Level, p.Title = doctor.Wrong, i18n.T("{1} critical {1|problem|problems}, {2} {2|warning|warnings}", critical, warnings)
+		p.Level, p.Title = doctor.Critical, i18n.T("{1} critical {1|problem|problems}, {2} {2|warning|warnings}", critical, warnings)
 	case critical > 0:
-		p.Level, p.Title = doctor.Wrong, i18n.T("{1} critical {1|problem|problems}", critical)
+		p.Level, p.Title = doctor.Critical, i18n.T("{1} critical {1|problem|problems}", critical)
 	case warnings > 0:
-		p.Level, p.Title = doctor.Watch, i18n.T("{1} {1|warning|warnings}", warnings)
+		p.Level, p.Title = doctor.Warning, i18n.T("{1} {1|warning|warnings}", warnings)
 	case rq.cluster.Unsure():
-		p.Level, p.Title = doctor.Watch, i18n.T("Possible problem: checking again…")
+		p.Level, p.Title = doctor.Warning, i18n.T("Possible problem: checking again…")
 	case rq.watcher.isStale(rq.cluster):
-		p.Level, p.Title = doctor.Watch, i18n.T("Checking the cluster…")
+		p.Level, p.Title = doctor.Warning, i18n.T("Checking the cluster…")
 	default:
 		var allClear bool
 		if p.Title, allClear = rq.cluster.Verdict(rq.cluster.Observed); !allClear {
-			p.Level = doctor.Watch
+			p.Level = doctor.Warning
 		}
 	}
 	if p.Findings = slices.Concat(found, rq.cluster.Observed); rq.form.Has("page") {
@@ -89,7 +89,7 @@ func (rq *request) totals() []tile {
 	}
 	brokers := cell{Text: i18n.T("{1} of {2}", reachable, len(rq.cluster.Brokers)), Link: "brokers"}
 	if reachable < len(rq.cluster.Brokers) {
-		brokers.Level = doctor.Wrong
+		brokers.Level = doctor.Critical
 	}
 	tiles := []tile{{i18n.T("Total lag"), sum(lag, unreachable)}, {i18n.T("Brokers online"), brokers}}
 	return slices.Concat(rq.messageRates(unreachable), tiles, rq.proxyTiles())

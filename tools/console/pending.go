@@ -76,13 +76,13 @@ func (rq *request) pending() (*page, error) {
 		for _, u := range first(pageRows, w.undecided) {
 			producers := text(u.Producers)
 			if u.Producers == 0 {
-				producers = cell{Text: i18n.T("none"), Level: doctor.Wrong}
+				producers = cell{Text: i18n.T("none"), Level: doctor.Critical}
 			}
 			open.add(text(u.Group), text(brokers[i].Name), text(u.Count), rq.age(u.OldestMs), producers)
 		}
 	}
 	if partial != nil {
-		p.notice(doctor.Watch, i18n.T("{1} has too many scheduled messages or transactions to read, so these counts may be low. The metrics have the totals.", strings.Join(partial, ", ")))
+		p.notice(doctor.Warning, i18n.T("{1} has too many scheduled messages or transactions to read, so these counts may be low. The metrics have the totals.", strings.Join(partial, ", ")))
 	}
 	due := section{Title: i18n.T("Due within"), Columns: []column{textColumn(i18n.T("Type"))}}
 	levels, timers := []cell{text(i18n.T("delayed or retry"))}, []cell{text(i18n.T("scheduled"))}
@@ -228,7 +228,7 @@ func (rq *request) planRecall() (*plan, error) {
 		return nil, reject(http.StatusConflict, i18n.T("Only a scheduled message that has an ID and is not due yet can be recalled."))
 	}
 	p := &plan{title: i18n.T("Recall 1 message for {1}", topic), back: "waiting"}
-	p.notice(doctor.Watch, i18n.T("No consumer group will receive the message. This cannot be undone."))
+	p.notice(doctor.Warning, i18n.T("No consumer group will receive the message. This cannot be undone."))
 	p.add(section{Facts: []tile{{i18n.T("Message"), messageLink(m)}, {i18n.T("Keys"), text(m.Keys())}, {i18n.T("Due"), text(due)}}})
 	p.execute = func(rq *request, o *outcome) error {
 		// Rebuild the recall handle that the producer received when it sent the message.

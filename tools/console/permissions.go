@@ -142,7 +142,7 @@ func (c transport) Call(ctx context.Context, addr string, req *protocol.Command)
 		ctx = auth.As(ctx, c.viewer.name)
 	}
 	local := c.deps.Broker
-	if addr == local.ToldAddr() { // call the local Broker in-process: a container often cannot reach its advertised address
+	if addr == local.AdvertisedAddr() { // call the local Broker in-process: a container often cannot reach its advertised address
 		// Sign user changes even in-process: the Broker identifies a Super user by the signature.
 		if guard := local.Guard(); guard != nil && req.Code >= protocol.AuthCreateUser && req.Code <= protocol.AuthDeleteUser {
 			req = guard.Sign(ctx, req, c.peer.addr)
@@ -156,7 +156,7 @@ func (c transport) Call(ctx context.Context, addr string, req *protocol.Command)
 	resp, err := c.client.Call(ctx, addr, req)
 	if guard != nil && err == nil && resp.Code == protocol.NoPermission {
 		host, _, _ := net.SplitHostPort(addr)
-		resp.Remark = fmt.Sprintf("the console did not sign the request: add %s to consoleBrokers of the Broker %s: %s", host, local.ToldAddr(), resp.Remark)
+		resp.Remark = fmt.Sprintf("the console did not sign the request: add %s to consoleBrokers of the Broker %s: %s", host, local.AdvertisedAddr(), resp.Remark)
 	}
 	return resp, err
 }

@@ -138,20 +138,20 @@ func (rq *request) apply() (*page, error) {
 		fresh, err := rq.previewPlan()
 		if err == nil {
 			fresh.status = http.StatusConflict
-			fresh.Notices = slices.Insert(fresh.Notices, 0, cell{Level: doctor.Wrong, Text: i18n.T("The state has changed since the preview, so nothing was changed. This is a new preview.")})
+			fresh.Notices = slices.Insert(fresh.Notices, 0, cell{Level: doctor.Critical, Text: i18n.T("The state has changed since the preview, so nothing was changed. This is a new preview.")})
 		}
 		return fresh, err
 	}
 	if err != nil {
 		o.result, o.failed = reasonOf(err), true
 	}
-	level, status := doctor.Fine, "done"
+	level, status := doctor.OK, "done"
 	if o.unconfirmed {
-		level = doctor.Watch
+		level = doctor.Warning
 		o.notice(level, i18n.T("The Broker stored the messages, but the flush or replication was not confirmed for all of them. If the Broker fails now, send them again."))
 	}
 	if o.failed {
-		level, status, o.Actions = doctor.Wrong, "failed", append(o.Actions, editButtons(p.form)...)
+		level, status, o.Actions = doctor.Critical, "failed", append(o.Actions, editButtons(p.form)...)
 	}
 	o.Lead, o.Actions = i18n.T("Executed at {1}", o.at), append(o.Actions, cell{Text: i18n.T("Back"), Link: p.back})
 	o.Notices = slices.Insert(o.Notices, 0, cell{Text: o.result, Level: level})

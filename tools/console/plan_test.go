@@ -41,7 +41,7 @@ type shop struct {
 	*rmqtest.Server
 	t         *testing.T
 	console   *Console
-	tool      adminclient.Asker
+	tool      adminclient.Admin
 	responses map[int32]any // responses that pages receive instead of the Broker's, by request code
 	cookie    *http.Cookie  // of the logged-in user, or nil
 }
@@ -82,7 +82,7 @@ func newShop(t *testing.T) *shop {
 	}
 	client := s.console.client
 	t.Cleanup(func() { client.Close() })
-	s.tool = s.console.asker(t.Context(), client)
+	s.tool = s.console.admin(t.Context(), client)
 	s.CreateTopic("orders", 1)
 	group, _ := fastjson.Marshal(protocol.NewGroupConfig("billing"))
 	s.call(adminclient.Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{}), string(group))

@@ -19,7 +19,7 @@ func (rq *request) proxyTiles() []tile {
 	online := len(slices.DeleteFunc(slices.Clone(all), func(p doctor.Proxy) bool { return !p.Online }))
 	count := cell{Text: i18n.T("{1} of {2}", online, len(all)), Link: "brokers"}
 	if online < len(all) {
-		count.Level = doctor.Wrong
+		count.Level = doctor.Critical
 	}
 	return []tile{{i18n.T("Proxies online"), count}}
 }
@@ -32,9 +32,9 @@ func (rq *request) proxySections() []section {
 	for _, p := range rq.cluster.Proxies {
 		state := text(i18n.T("online"))
 		if p.Stopped {
-			state = cell{Text: i18n.T("has shut down"), Level: doctor.Watch}
+			state = cell{Text: i18n.T("has shut down"), Level: doctor.Warning}
 		} else if !p.Online {
-			state = cell{Text: i18n.T("sends no heartbeats"), Level: doctor.Wrong}
+			state = cell{Text: i18n.T("sends no heartbeats"), Level: doctor.Critical}
 		}
 		s.add(text(p.Addr), state, rq.age(p.LastSeen.UnixMilli()))
 	}

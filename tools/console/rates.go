@@ -23,7 +23,7 @@ type clusterRates struct {
 	groups  map[string]timeseries.Group
 }
 
-func queryRates(a adminclient.Asker, s *doctor.Snapshot) *clusterRates {
+func queryRates(a adminclient.Admin, s *doctor.Snapshot) *clusterRates {
 	responses := make([]*timeseries.Rates, len(s.Brokers))
 	adminclient.Each(s.Brokers, func(i int, b *doctor.Broker) {
 		if b.Err == nil { // after an error, pages show that this Broker's rates are missing

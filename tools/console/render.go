@@ -56,7 +56,7 @@ func (rq *request) serveAsset() bool {
 var templates = sync.OnceValue(func() map[i18n.Language]*template.Template {
 	all := map[i18n.Language]*template.Template{}
 	for _, l := range []i18n.Language{i18n.English, i18n.Chinese} {
-		funcs := template.FuncMap{"say": l.Text, "t": func(form string) string { return l.Text(i18n.T(form)) }, "unixMs": unixMs}
+		funcs := template.FuncMap{"text": l.Text, "t": func(form string) string { return l.Text(i18n.T(form)) }, "unixMs": unixMs}
 		all[l] = template.Must(template.New("page.html").Funcs(funcs).ParseFS(assets, "assets/*.html"))
 	}
 	return all
@@ -123,7 +123,7 @@ func (rq *request) render(p *page) {
 		f.Stamp = i18n.T("as of {1}", rq.cluster.At.Format("15:04:05 UTC-07:00"))
 	}
 	for _, failure := range rq.failures {
-		p.notice(doctor.Watch, i18n.T("Some data is missing from this page. {1}", failure))
+		p.notice(doctor.Warning, i18n.T("Some data is missing from this page. {1}", failure))
 	}
 	rq.markForms(p)
 	var out bytes.Buffer

@@ -114,7 +114,7 @@ func (rq *request) warnMissing(p *plan, selected []selection) {
 		missing -= len(c.offsets)
 	}
 	if missing > 0 && rq.form.Get("which") != "new" {
-		p.notice(doctor.Watch, i18n.T("{1} of the selected dead letters {1|is|are} left out: expired, or on an unreachable Broker.", missing))
+		p.notice(doctor.Warning, i18n.T("{1} of the selected dead letters {1|is|are} left out: expired, or on an unreachable Broker.", missing))
 	}
 }
 
@@ -145,7 +145,7 @@ func (rq *request) planSeen() (*plan, error) {
 		count += ends[i] - c.Seen
 	}
 	p := &plan{title: i18n.T("Mark {1} dead {1|letter|letters} of {2} as seen", count, group), back: pageURL("dead", "group", group)}
-	p.notice(doctor.Watch, i18n.T("This includes the selected dead letters and all earlier ones on the same Broker. They are kept and can still be resent."))
+	p.notice(doctor.Warning, i18n.T("This includes the selected dead letters and all earlier ones on the same Broker. They are kept and can still be resent."))
 	rq.warnMissing(p, selected)
 	p.execute = func(rq *request, o *outcome) error {
 		err := rq.checkUnchanged(group, selected)
@@ -195,14 +195,14 @@ func (rq *request) planResend() (*plan, error) {
 	p := &plan{title: i18n.T("Resend {1} dead {1|letter|letters} to {2}", len(times), group), back: pageURL("dead", "group", group)}
 	if toAll {
 		p.title = i18n.T("Resend {1} dead {1|letter|letters} of {2} to every group", len(times), group)
-		p.notice(doctor.Watch, i18n.T("Groups that already consumed these messages will receive them a second time."))
+		p.notice(doctor.Warning, i18n.T("Groups that already consumed these messages will receive them a second time."))
 	}
 	if seen > 0 {
-		p.notice(doctor.Watch, i18n.T("Of these, {1} {1|is|are} marked as seen and may have been resent before.", seen))
+		p.notice(doctor.Warning, i18n.T("Of these, {1} {1|is|are} marked as seen and may have been resent before.", seen))
 	}
 	rq.warnMissing(p, selected)
 	if len(times) == maxResent {
-		p.notice(doctor.Watch, i18n.T("At most {1} messages are resent at a time. Repeat the action for the rest.", maxResent))
+		p.notice(doctor.Warning, i18n.T("At most {1} messages are resent at a time. Repeat the action for the rest.", maxResent))
 	}
 	p.Tiles = []tile{
 		{i18n.T("Messages"), text(len(times))}, {i18n.T("Oldest"), rq.age(slices.Min(times))}, {i18n.T("Newest"), rq.age(slices.Max(times))}, {i18n.T("Consumers"), rq.consumerCount(g)},
@@ -294,11 +294,11 @@ func (rq *request) resendAll(group string, selected []selection, letters [][]let
 				if failure = err; errors.Is(err, errDeadAgain) {
 					failure, stop = i18n.T("returned to the dead-letter queue: the group consumes in order"), i18n.T("not sent")
 				} else if err == nil && !stored.Safe() { // stored but unconfirmed: counts as sent, to avoid a duplicate
-					unconfirmed, result = unconfirmed+1, cell{Text: i18n.T("sent, but not confirmed: {1}", stored.Status), Level: doctor.Watch}
+					unconfirmed, result = unconfirmed+1, cell{Text: i18n.T("sent, but not confirmed: {1}", stored.Status), Level: doctor.Warning}
 				}
 			}
 			if failure != nil { // list failures first
-				s.Rows = slices.Insert(s.Rows, len(s.Rows)-sent, row{Cells: []cell{l.link, {Text: failure, Level: doctor.Wrong}}})
+				s.Rows = slices.Insert(s.Rows, len(s.Rows)-sent, row{Cells: []cell{l.link, {Text: failure, Level: doctor.Critical}}})
 				continue
 			}
 			s.add(l.link, result)
@@ -306,12 +306,12 @@ func (rq *request) resendAll(group string, selected []selection, letters [][]let
 		}
 		beyond, err := rq.recordResent(c, done)
 		if unmarked += beyond; err != nil {
-			o.notice(doctor.Watch, i18n.T("Failed to mark the dead letters as seen: {1}", err))
+			o.notice(doctor.Warning, i18n.T("Failed to mark the dead letters as seen: {1}", err))
 		}
 		o.details += fmt.Sprintf("%s: %d between the offsets %d and %d; ", c.Queue.BrokerName, len(c.offsets), c.offsets[0], slices.Max(c.offsets))
 	}
 	if unmarked > 0 {
-		o.notice(doctor.Watch, i18n.T("{1} of them still {1|counts|count} as new, because an older dead letter is still new.", unmarked))
+		o.notice(doctor.Warning, i18n.T("{1} of them still {1|counts|count} as new, because an older dead letter is still new.", unmarked))
 	}
 	o.result, o.failed = i18n.T("Sent: {1} of {2}.", sent, len(s.Rows)), sent < len(s.Rows)
 	if o.unconfirmed = unconfirmed > 0; o.unconfirmed {

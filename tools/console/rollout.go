@@ -77,12 +77,12 @@ func (p *plan) setSteps(steps []step, actions ...cell) error {
 	for _, s := range steps {
 		change := text(s.change)
 		if s.err != nil {
-			change, unavailable = cell{Text: reasonOf(s.err), Level: doctor.Wrong}, append(unavailable, s.server)
+			change, unavailable = cell{Text: reasonOf(s.err), Level: doctor.Critical}, append(unavailable, s.server)
 		}
 		table.add(text(s.server), change)
 	}
 	if unavailable != nil {
-		p.notice(doctor.Wrong, i18n.T("The change will be incomplete, because it cannot be applied on {1}.", joinNames(unavailable)))
+		p.notice(doctor.Critical, i18n.T("The change will be incomplete, because it cannot be applied on {1}.", joinNames(unavailable)))
 	}
 	p.add(table)
 	p.execute = func(rq *request, o *outcome) error {
@@ -129,11 +129,11 @@ func (o *outcome) reportSteps(steps []step, warnings []string) (applied int) {
 	for i, s := range steps {
 		result := text(i18n.T("applied"))
 		if errors.Is(s.err, errSkipped) {
-			result = cell{Text: reasonOf(s.err), Level: doctor.Watch}
+			result = cell{Text: reasonOf(s.err), Level: doctor.Warning}
 		} else if s.err != nil {
-			result, failed = cell{Text: reasonOf(s.err), Level: doctor.Wrong}, append(failed, s.server)
+			result, failed = cell{Text: reasonOf(s.err), Level: doctor.Critical}, append(failed, s.server)
 		} else if applied++; warnings[i] != "" {
-			o.notice(doctor.Watch, i18n.T("{1}: {2}", s.server, warnings[i]))
+			o.notice(doctor.Warning, i18n.T("{1}: {2}", s.server, warnings[i]))
 		}
 		table.add(text(s.server), text(s.change), result)
 		details = append(details, fmt.Sprintf("%s: %s [%s]", i18n.English.Text(s.server), i18n.English.Text(s.change), i18n.English.Text(result.Text)))

@@ -41,7 +41,7 @@ func (rq *request) routes() (*page, error) {
 	for _, in := range rq.cluster.Incoming {
 		state := text(i18n.T("no errors reported"))
 		if in.Trouble != "" {
-			state = cell{Text: in.Trouble, Level: doctor.Wrong}
+			state = cell{Text: in.Trouble, Level: doctor.Critical}
 		}
 		s.add(text(in.From+" → "+region), text(in.Topic), dash, state)
 	}

@@ -36,7 +36,7 @@ func (rq *request) readersOf(topic string) (readers []*doctor.Reading) {
 
 func (rq *request) tracer() *messagetrack.Tracer {
 	return messagetrack.New(messagetrack.Deps{
-		Asker: rq.Asker, Cluster: rq.cluster, Decompress: rq.decompress, SearchTime: searchTime, HideProperties: !rq.cfg.ConsoleBodies,
+		Admin: rq.Admin, Cluster: rq.cluster, Decompress: rq.decompress, SearchTime: searchTime, HideProperties: !rq.cfg.ConsoleBodies,
 		Allowed: func(need protocol.Need) bool { return rq.authorize(rq.viewer, need) == nil },
 		Failed:  func(broker string, err error) { rq.failed(broker, err) },
 	})
@@ -91,9 +91,9 @@ func (rq *request) trace() (*page, error) {
 		return p, nil
 	}
 	rq.failUnknownBrokers()
-	answer := rq.tracer().Find(messagetrack.Question{ID: key, Key: key, Topic: strings.TrimSpace(rq.form.Get("topic")), Group: g.Name})
+	answer := rq.tracer().Find(messagetrack.Query{ID: key, Key: key, Topic: strings.TrimSpace(rq.form.Get("topic")), Group: g.Name})
 	for _, note := range answer.Notes {
-		p.notice(doctor.Watch, note)
+		p.notice(doctor.Warning, note)
 	}
 	if answer.Missing != nil {
 		s := section{Columns: []column{textColumn(i18n.T("Message trace"))}}

@@ -129,7 +129,7 @@ func (rq *request) topic() (*page, error) {
 	}
 	f := rq.queryTopicStats(t, rq.searchBudget())
 	found, _ := rq.cluster.About(t.Name)
-	found = append(found, rq.findings(func(f *doctor.Finding) bool { return f.Level == doctor.Fine && f.Topic == t.Name })...)
+	found = append(found, rq.findings(func(f *doctor.Finding) bool { return f.Level == doctor.OK && f.Topic == t.Name })...)
 	p := &page{
 		Nav: "topics", Live: true, Title: t.Name, Lead: i18n.T("Topic"), Findings: found,
 		Actions: []cell{

@@ -131,7 +131,7 @@ func (rq *request) supportsTopic(p *plan, b *doctor.Broker, changes map[string]s
 	case changes["+"+attribute.QueueType] == attribute.BatchQueue && isRocketd(config):
 		return invalid("attributes", i18n.T("{1} runs rocketd, which has no queue.type=BatchCQ. Ordinary topics accept batches.", b.Name))
 	case kind == attribute.Lite && (config["enableLmq"] != "true" || config["enableMultiDispatch"] != "true"):
-		p.notice(doctor.Watch, i18n.T("{1} cannot serve lite topics until it is restarted with enableLmq=true and enableMultiDispatch=true.", b.Name))
+		p.notice(doctor.Warning, i18n.T("{1} cannot serve lite topics until it is restarted with enableLmq=true and enableMultiDispatch=true.", b.Name))
 	}
 	return nil
 }

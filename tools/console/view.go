@@ -109,7 +109,7 @@ func text(value any) cell { return cell{Text: value} }
 
 var (
 	dash    = text("–")
-	unknown = cell{Text: i18n.T("unknown"), Level: doctor.Watch}
+	unknown = cell{Text: i18n.T("unknown"), Level: doctor.Warning}
 )
 
 func groupLink(name string) cell { return cell{Text: name, Link: pageURL("group", "name", name)} }

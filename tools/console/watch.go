@@ -56,7 +56,7 @@ func (c *Console) Run(ctx context.Context) error {
 func (c *Console) poller(ctx context.Context, alerts *alerter) func(before *doctor.Snapshot) *doctor.Snapshot {
 	thresholds, _ := doctor.ParseThresholds(c.cfg.ConsoleThresholds) // ConsoleConfig.Validate reports the error
 	return func(before *doctor.Snapshot) *doctor.Snapshot {
-		a := c.asker(ctx, c.transport(nil))
+		a := c.admin(ctx, c.transport(nil))
 		s := doctor.Diagnose(a, before, thresholds)
 		var rates *clusterRates
 		if c.watcher.isWatched() {

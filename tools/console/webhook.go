@@ -25,7 +25,7 @@ func (c *Console) newWebhook() *webhook.Sender {
 	log := c.deps.Log.With().Str("part", "console").Logger()
 	sender := webhook.New(webhook.Config{
 		URL: c.cfg.ConsoleWebhookURL, Format: c.cfg.ConsoleWebhookFormat, Secret: c.cfg.ConsoleWebhookSecret,
-		Cluster: c.deps.Cluster, Source: c.deps.Broker.ToldAddr(), ConsoleURL: c.cfg.ConsoleURL, Also: c.alertLanguage().Text(i18n.T("Also:")),
+		Cluster: c.deps.Cluster, Source: c.deps.Broker.AdvertisedAddr(), ConsoleURL: c.cfg.ConsoleURL, Also: c.alertLanguage().Text(i18n.T("Also:")),
 	}, c.deps.Clock, log)
 	if c.deps.Metrics != nil {
 		for _, collector := range sender.Collectors() {
@@ -58,7 +58,7 @@ func (rq *request) addAlertStatus(p *page) {
 	}
 	s := section{Title: i18n.T("Alerts"), Facts: []tile{{i18n.T("Webhook format"), text(status.Format)}, {i18n.T("Last delivery"), delivered}}}
 	if !status.FailingSince.IsZero() {
-		s.Facts = append(s.Facts, tile{i18n.T("Failing since"), cell{Text: status.FailingSince, Note: status.Error, Level: doctor.Watch}})
+		s.Facts = append(s.Facts, tile{i18n.T("Failing since"), cell{Text: status.FailingSince, Note: status.Error, Level: doctor.Warning}})
 	}
 	if rq.mayChange() {
 		s.Form = &form{Post: true, Action: "plan", Buttons: []button{{i18n.T("Send a test alert"), "testAlert"}}}

@@ -67,9 +67,9 @@ func accountsDiffer(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("users or ACLs differ from those of {1}", b.accounts.from),
+		Level: Warning, What: i18n.T("users or ACLs differ from those of {1}", b.accounts.from),
 		Evidence: i18n.T("Users that differ: {1}.", b.accounts.users),
-		WayOut:   i18n.T("Compare the masters with listUser and listAcl, and repeat the changes that one of them missed."),
+		Remedy:   i18n.T("Compare the masters with listUser and listAcl, and repeat the changes that one of them missed."),
 		Command:  i18n.Command("listUser", "-c", b.Cluster),
 	}
 }

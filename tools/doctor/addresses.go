@@ -89,13 +89,13 @@ func (s *Snapshot) hasClients(b *Broker) bool {
 
 // addressUnreachable only warns about an address that the console cannot reach: clients outside its container may.
 func addressUnreachable(s *Snapshot, b *Broker) *Finding {
-	f := &Finding{detail: b.Addr, ServerSide: true, WayOut: addressRemedy(), Command: i18n.Command("clusterList")}
+	f := &Finding{detail: b.Addr, ServerSide: true, Remedy: addressRemedy(), Command: i18n.Command("clusterList")}
 	switch {
 	case b.report != nil && b.report.Name != "" && b.report.Name != b.Name:
-		f.Level, f.cause, f.Since, f.grace = Wrong, "other", s.At.Add(-b.registeredFor), s.limits.Restart
+		f.Level, f.cause, f.Since, f.grace = Critical, "other", s.At.Add(-b.registeredFor), s.limits.Restart
 		f.What, f.Evidence = i18n.T("advertises the address of another Broker"), i18n.T("At {1}, {2} responds.", b.Addr, b.report.Name)
 	case b.reach.err != nil && !s.hasClients(b):
-		f.Level, f.What = Watch, i18n.T("is running, but its advertised address is unreachable")
+		f.Level, f.What = Warning, i18n.T("is running, but its advertised address is unreachable")
 		f.Evidence = i18n.T("The console cannot connect to {1}, and no client is active: {2}", b.Addr, b.reach.err)
 	default:
 		return nil

@@ -46,22 +46,22 @@ func archiveFailing(s *Snapshot, b *Broker) *Finding {
 	if a == nil || a.PreviousLocation != "" { // archiveMoved reports that
 		return nil
 	}
-	f := &Finding{detail: b.Addr, Level: Watch,
-		WayOut: i18n.T("Check that {1} can reach {2}, and its credentials, permissions and free space. Commit log files are kept until they are archived, which can fill the disk.", b.Addr, a.Location)}
+	f := &Finding{detail: b.Addr, Level: Warning,
+		Remedy: i18n.T("Check that {1} can reach {2}, and its credentials, permissions and free space. Commit log files are kept until they are archived, which can fill the disk.", b.Addr, a.Location)}
 	switch blocked := time.Duration(a.BlockedMs) * time.Millisecond; {
 	case a.LacksObjects:
-		f.Level, f.cause, f.Since, f.grace = Wrong, "lacks-objects", s.ago(a.FailingMs), s.limits.FailureDuration
+		f.Level, f.cause, f.Since, f.grace = Critical, "lacks-objects", s.ago(a.FailingMs), s.limits.FailureDuration
 		f.What = i18n.T("was promoted without its master's archive objects")
 		f.Evidence = i18n.T("Consumers wait at archived messages, and {1} archives nothing. Last error: {2}", b.Addr, a.Error)
-		f.WayOut = i18n.T("Promote an in-sync slave that has the objects, or copy them and run rocketd archive takeover. With --drop-missing, consumers skip them.")
+		f.Remedy = i18n.T("Promote an in-sync slave that has the objects, or copy them and run rocketd archive takeover. With --drop-missing, consumers skip them.")
 	case a.ReadOnly:
 		f.cause, f.Since, f.grace = "read-only", s.ago(a.FailingMs), s.limits.Restart
 		f.What, f.Evidence = i18n.T("does not own its archive, and archives nothing"), i18n.T("Last error: {1}", a.Error)
-		f.WayOut = i18n.T("This is normal in a restore drill. If this Broker replaces the owner, run rocketd archive takeover; otherwise change archiveUrl.")
+		f.Remedy = i18n.T("This is normal in a restore drill. If this Broker replaces the owner, run rocketd archive takeover; otherwise change archiveUrl.")
 	case a.ReadError != "" && a.Damaged == 0: // otherwise archiveDamaged reports it
-		f.Level, f.cause, f.grace = Wrong, "read", s.limits.FailureDuration
+		f.Level, f.cause, f.grace = Critical, "read", s.limits.FailureDuration
 		f.What, f.Evidence = i18n.T("cannot read archived messages"), i18n.T("Last error: {1}", a.ReadError)
-		f.WayOut = i18n.T("Check that {1} can read {2}. Consumers retry, and skip no message.", b.Addr, a.Location)
+		f.Remedy = i18n.T("Check that {1} can read {2}. Consumers retry, and skip no message.", b.Addr, a.Location)
 		if a.Error != "" {
 			f.Since = s.ago(a.FailingMs)
 		}
@@ -71,12 +71,12 @@ func archiveFailing(s *Snapshot, b *Broker) *Finding {
 	case blocked >= archiveBlockedAfter:
 		f.Since, f.cause = s.ago(a.BlockedMs), "blocked"
 		f.What, f.Evidence = i18n.T("retention is waiting for the archive"), i18n.T("{1} has waited {2} for a commit log file to be archived.", b.Addr, blocked)
-		f.WayOut = i18n.T("Raise archiveBytesPerSecond, or archive fewer topics. With S3 only the master uploads, so check it first.")
+		f.Remedy = i18n.T("Raise archiveBytesPerSecond, or archive fewer topics. With S3 only the master uploads, so check it first.")
 	default:
 		return nil
 	}
 	if a.BlockedMs > 0 && b.deletesEarly() {
-		f.Level = Wrong
+		f.Level = Critical
 	}
 	return f
 }
@@ -91,8 +91,8 @@ func archiveDamaged(_ *Snapshot, b *Broker) *Finding {
 		evidence = i18n.T("{1} cannot read {2} in {3}.", b.Addr, a.DamagedObject, a.Location)
 	}
 	return &Finding{
-		detail: b.objectsOwner(), Level: Wrong, What: i18n.T("{1} archive {1|object is|objects are} missing or damaged", a.Damaged), Evidence: evidence,
-		WayOut: i18n.T("Consumers stop at these messages. Restore the objects from a replica or backup, or reset the group's offset past them."),
+		detail: b.objectsOwner(), Level: Critical, What: i18n.T("{1} archive {1|object is|objects are} missing or damaged", a.Damaged), Evidence: evidence,
+		Remedy: i18n.T("Consumers stop at these messages. Restore the objects from a replica or backup, or reset the group's offset past them."),
 	}
 }
 
@@ -130,13 +130,13 @@ func archiveLost(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		detail: b.Addr, Level: Watch, recurred: s.archiveLosses[b.Addr].at,
+		detail: b.Addr, Level: Warning, recurred: s.archiveLosses[b.Addr].at,
 		What:     i18n.T("deleted {1} {1|message|messages} that the archive should keep", b.archiveLost()),
 		Evidence: i18n.T("The disk of {1} was above diskSpaceCleanForciblyRatio={2}. The loss is reported for a week.", b.Addr, b.Disk().DeletesFrom),
-		WayOut:   i18n.T("Add disk space, or set archiveUrl to another disk or to S3. If the archive was failing, fix that first."),
+		Remedy:   i18n.T("Add disk space, or set archiveUrl to another disk or to S3. If the archive was failing, fix that first."),
 	}
 	if s.At.Sub(f.recurred) <= discardCriticalFor {
-		f.Level = Wrong
+		f.Level = Critical
 	}
 	return f
 }
@@ -147,9 +147,9 @@ func archiveAbandoned(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.objectsOwner(), Level: Watch, What: i18n.T("{1} archive {1|object is|objects are} no longer served", a.Abandoned),
+		detail: b.objectsOwner(), Level: Warning, What: i18n.T("{1} archive {1|object is|objects are} no longer served", a.Abandoned),
 		Evidence: i18n.T("{1} has messages that the commit log has lost, as after the promotion of a lagging slave or a restore from a backup.", a.Location),
-		WayOut:   i18n.T("Save the messages with rocketd archive export --abandoned if they are needed. The objects are deleted when their retention ends."),
+		Remedy:   i18n.T("Save the messages with rocketd archive export --abandoned if they are needed. The objects are deleted when their retention ends."),
 	}
 }
 
@@ -173,9 +173,9 @@ func archiveURLDiffers(s *Snapshot, b *Broker) *Finding {
 		user, other = b, master
 	}
 	return &Finding{
-		detail: b.Addr, Level: Watch, What: i18n.T("its replicas do not share one archive bucket"),
+		detail: b.Addr, Level: Warning, What: i18n.T("its replicas do not share one archive bucket"),
 		Evidence: i18n.T("{1} uses {2}, but {3} does not. A failover splits the archive, and a restore then lacks messages.", user.Addr, user.bucket(), other.Addr),
-		WayOut:   i18n.T("Give all replicas the same archiveUrl."),
+		Remedy:   i18n.T("Give all replicas the same archiveUrl."),
 	}
 }
 
@@ -199,9 +199,9 @@ func archiveIncomplete(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.Addr, Level: Watch, What: i18n.T("a slave lacks archived messages of its master"),
+		detail: b.Addr, Level: Warning, What: i18n.T("a slave lacks archived messages of its master"),
 		Evidence: i18n.T("The oldest message is {1} old on {2}, but {3} old on the master. After a failover the older ones are unavailable.", age, b.Addr, fullAge),
-		WayOut:   i18n.T("The slave copies the objects from {1}; see its log. Give all replicas the same archiveUrl.", full.Location),
+		Remedy:   i18n.T("The slave copies the objects from {1}; see its log. Give all replicas the same archiveUrl.", full.Location),
 	}
 }
 
@@ -219,23 +219,23 @@ func (s *Snapshot) adviseOnRetention(f *Finding, b *Broker, name string) {
 	case !b.canArchive:
 	case expires:
 		f.cause = "topic-expiry"
-		f.WayOut = i18n.T("Keep the consumers running and caught up, or raise the topic's expire.after.seconds (now {1}). Delete the group if it is unused.", t.ExpireAfter)
+		f.Remedy = i18n.T("Keep the consumers running and caught up, or raise the topic's expire.after.seconds (now {1}). Delete the group if it is unused.", t.ExpireAfter)
 	case kept == local:
-		f.WayOut = i18n.T("Keep the consumers running and caught up, raise fileReservedTime, or archive messages with reserve.time or archiveUnconsumedTime. Delete the group if it is unused.")
+		f.Remedy = i18n.T("Keep the consumers running and caught up, raise fileReservedTime, or archive messages with reserve.time or archiveUnconsumedTime. Delete the group if it is unused.")
 	default:
 		key := "reserve.time"
 		if unconsumed > reserved {
 			key = "archiveUnconsumedTime"
 		}
 		f.cause = key
-		f.WayOut = i18n.T("Keep the consumers running and caught up, or raise {1} (now {2} h). Delete the group if it is unused.", key, kept)
+		f.Remedy = i18n.T("Keep the consumers running and caught up, or raise {1} (now {2} h). Delete the group if it is unused.", key, kept)
 	}
 	if archived := b.canArchive && reserved+unconsumed > 0; !b.deletesEarly() || archived && b.archiveLost() == 0 {
 		return
 	}
 	disk := i18n.T("The disk of {1} is {2} % full, above diskSpaceCleanForciblyRatio={3}, so it deletes messages before they expire. Free or add disk space.", b.Name, b.Disk().Percent, b.Disk().DeletesFrom)
 	if expires { // either may be the cause
-		disk = i18n.T("{1} {2}", f.WayOut, disk)
+		disk = i18n.T("{1} {2}", f.Remedy, disk)
 	}
-	f.WayOut = disk
+	f.Remedy = disk
 }

@@ -35,7 +35,7 @@ func (p *fixture) setAttributes(t *testing.T, attributes map[string]string) {
 
 func (p *fixture) firstFindingText() string {
 	f := p.last.Findings[0]
-	return i18n.English.Text(i18n.List{f.What, f.Evidence, f.WayOut})
+	return i18n.English.Text(i18n.List{f.What, f.Evidence, f.Remedy})
 }
 
 func TestEachArchiveFaultRaisesItsFinding(t *testing.T) {
@@ -90,7 +90,7 @@ func TestADismissedArchiveLossReturnsWithTheNextOne(t *testing.T) {
 	reportArchive(t, p.master, &diagnostics.Archive{Lost: 1})
 	p.diagnose(time.Second)
 	require.Equal(t, "wrong archive-lost", p.diagnose(time.Second))
-	require.NoError(t, Dismiss(new(p.asker()), p.last.Findings[0], "operator", 0))
+	require.NoError(t, Dismiss(new(p.admin()), p.last.Findings[0], "operator", 0))
 	require.Empty(t, p.diagnose(time.Second))
 	reportArchive(t, p.master, &diagnostics.Archive{Lost: 2})
 	require.Equal(t, "wrong archive-lost", p.diagnose(time.Second))
@@ -155,7 +155,7 @@ func TestTheRemedyForExpiredMessagesNamesTheLimitingSetting(t *testing.T) {
 		p.fillDisk(c.diskGiB)
 		p.diagnose(0)
 		require.Contains(t, p.diagnose(time.Second), "wrong messages-discarded")
-		require.Regexp(t, c.want, i18n.English.Text(p.last.Findings[0].WayOut), "%+v", c)
+		require.Regexp(t, c.want, i18n.English.Text(p.last.Findings[0].Remedy), "%+v", c)
 	}
 }
 

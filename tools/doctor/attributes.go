@@ -48,9 +48,9 @@ func reserveTimeIgnored(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("ignores reserve.time of {1} {1|topic|topics}", len(topics)),
+		Level: Warning, What: i18n.T("ignores reserve.time of {1} {1|topic|topics}", len(topics)),
 		Evidence: i18n.T("This Broker has neither an archive nor tiered storage. Messages of {1} are deleted after {2} hours, like all others.", slices.Min(topics), b.Config["fileReservedTime"]),
-		WayOut:   i18n.T("Run a release of rocketd that has the archive. Otherwise set fileReservedTime to the retention that you need, and reset the attribute with updateTopic --keep -a +reserve.time=-1."),
+		Remedy:   i18n.T("Run a release of rocketd that has the archive. Otherwise set fileReservedTime to the retention that you need, and reset the attribute with updateTopic --keep -a +reserve.time=-1."),
 	}
 }
 
@@ -60,8 +60,8 @@ func liteUnsupported(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("cannot serve lite consumers of {1} {1|topic|topics}", len(topics)),
+		Level: Warning, What: i18n.T("cannot serve lite consumers of {1} {1|topic|topics}", len(topics)),
 		Evidence: i18n.T("{1} has message.type=LITE, and this Broker has no light message queues.", slices.Min(topics)),
-		WayOut:   i18n.T("Set enableLmq=true and enableMultiDispatch=true, and restart the Broker."),
+		Remedy:   i18n.T("Set enableLmq=true and enableMultiDispatch=true, and restart the Broker."),
 	}
 }

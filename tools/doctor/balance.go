@@ -28,7 +28,7 @@ type Balance struct {
 }
 
 // ReadBalance queries the masters of a group.
-func ReadBalance(a *adminclient.Asker, g *Group) Balance {
+func ReadBalance(a *adminclient.Admin, g *Group) Balance {
 	if g.Broadcasts() {
 		return Balance{Notes: []i18n.Phrase{i18n.T("The group has no offsets on the Brokers. Broadcasting consumers store their own.")}}
 	}
@@ -80,7 +80,7 @@ func ReadBalance(a *adminclient.Asker, g *Group) Balance {
 
 var errNoBalance = errors.New("the Broker keeps no balance")
 
-func queryBalance(a *adminclient.Asker, b *Broker, group string) (report diagnostics.BalanceReport, err error) {
+func queryBalance(a *adminclient.Admin, b *Broker, group string) (report diagnostics.BalanceReport, err error) {
 	if b.Err != nil || b.report == nil || b.ID != adminclient.MasterID {
 		return report, errNoBalance
 	}
@@ -110,7 +110,7 @@ func (r *reviewer) readBalances() {
 	for _, g := range selected {
 		r.inspected.balances[g] = new(Balance)
 	}
-	adminclient.Each(selected, func(_ int, g *Group) { *r.inspected.balances[g] = ReadBalance(&r.asker, g) })
+	adminclient.Each(selected, func(_ int, g *Group) { *r.inspected.balances[g] = ReadBalance(&r.admin, g) })
 }
 
 // balanceNotConsumed covers the time since the masters' start, which is longer than they keep failures.

@@ -22,7 +22,7 @@ import (
 
 // collector builds a Snapshot.
 type collector struct {
-	adminclient.Asker
+	adminclient.Admin
 	*Snapshot
 	prev *Snapshot
 
@@ -42,16 +42,16 @@ type Thresholds = diagnostics.Thresholds
 func ParseThresholds(list string) (Thresholds, error) { return diagnostics.ParseThresholds(list) }
 
 // Look is Diagnose with the default thresholds.
-func Look(a adminclient.Asker, prev *Snapshot) *Snapshot {
+func Look(a adminclient.Admin, prev *Snapshot) *Snapshot {
 	return Diagnose(a, prev, diagnostics.DefaultThresholds())
 }
 
 // Diagnose queries the whole cluster and applies the rules. prev is the previous snapshot, or nil. A finding must appear
 // in two consecutive snapshots, because the queries of one snapshot are not atomic.
-func Diagnose(a adminclient.Asker, prev *Snapshot, limits Thresholds) *Snapshot {
+func Diagnose(a adminclient.Admin, prev *Snapshot, limits Thresholds) *Snapshot {
 	caller := a.Client
 	a.Client = &adminclient.Impatient{Caller: caller}
-	l := &collector{Asker: a, prev: cmp.Or(prev, &Snapshot{}), committed: map[readingAt]bool{}, Snapshot: &Snapshot{
+	l := &collector{Admin: a, prev: cmp.Or(prev, &Snapshot{}), committed: map[readingAt]bool{}, Snapshot: &Snapshot{
 		At: a.Clock.Now(), limits: limits,
 		serving: map[string]*Broker{}, replicas: map[string][]*Broker{}, groups: map[string]*Group{}, topics: map[string]*Topic{},
 	}}
@@ -187,7 +187,7 @@ func (l *collector) queryBroker(b *Broker) error {
 	if err != nil {
 		return err
 	}
-	slow := l.Asker
+	slow := l.Admin
 	slow.Timeout *= 5
 	stats, err := slow.AllConsumeStats(b.Addr, false)
 	if err != nil {

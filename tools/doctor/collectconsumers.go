@@ -104,7 +104,7 @@ func (l *collector) queryConsumers() {
 		return cmp.Or(a.reported.at.Compare(b.reported.at), duplicates[b]-duplicates[a])
 	})
 	var queried atomic.Int64
-	a, began := l.Asker, l.Clock.Now()
+	a, began := l.Admin, l.Clock.Now()
 	ctx, cancel := clockwork.WithTimeout(a.Ctx, a.Clock, a.Timeout)
 	defer cancel()
 	a.Ctx = ctx
@@ -126,7 +126,7 @@ func (l *collector) queryConsumers() {
 	}
 }
 
-func (s *Snapshot) collectReports(a *adminclient.Asker, g *Group, clients map[string]*clientState) consumerReports {
+func (s *Snapshot) collectReports(a *adminclient.Admin, g *Group, clients map[string]*clientState) consumerReports {
 	result := consumerReports{ids: g.reported.ids, queries: g.reported.queries + 1, inflight: map[protocol.MessageQueue]int64{}, complete: true}
 	for mq, q := range g.Behind {
 		if q.seen != nil || g.Online.SubscriptionTable[mq.Topic].SubString == protocol.SubscribeAll { // otherwise it includes filtered messages
@@ -199,7 +199,7 @@ func (s *Snapshot) LocalFailures(g *Group) (rate float64, applies bool) {
 }
 
 // query returns the status of a client's consumer in a group, or nil, and how long the client has taken.
-func (c *clientState) query(a *adminclient.Asker, g *Group, id string, threads bool) (*adminclient.RunningInfo, time.Duration) {
+func (c *clientState) query(a *adminclient.Admin, g *Group, id string, threads bool) (*adminclient.RunningInfo, time.Duration) {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	if c.timedOut {

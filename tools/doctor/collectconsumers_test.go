@@ -49,7 +49,7 @@ func (c *sharedClient) Call(ctx context.Context, addr string, req *protocol.Comm
 }
 
 func (c *sharedClient) look(ctx context.Context, prev *Snapshot) *Snapshot {
-	return Look(adminclient.Asker{Ctx: ctx, Client: c, Names: []string{admintest.Names}, Clock: clockwork.NewRealClock(), Timeout: time.Second}, prev)
+	return Look(adminclient.Admin{Ctx: ctx, Client: c, Names: []string{admintest.Names}, Clock: clockwork.NewRealClock(), Timeout: time.Second}, prev)
 }
 
 func unchecked(s *Snapshot) (text string) {

@@ -16,9 +16,9 @@ func syncMasterDoesNotWait(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("is a SYNC_MASTER, but does not wait for its slave"),
+		Level: Warning, What: i18n.T("is a SYNC_MASTER, but does not wait for its slave"),
 		Evidence: i18n.T("inSyncReplicas is 1, which counts the master itself. Losing the master's disk loses acknowledged messages."),
-		WayOut:   i18n.T("Set inSyncReplicas=2; sends then fail while no slave is in sync. Or set brokerRole=ASYNC_MASTER."),
+		Remedy:   i18n.T("Set inSyncReplicas=2; sends then fail while no slave is in sync. Or set brokerRole=ASYNC_MASTER."),
 		Command:  i18n.Command("updateBrokerConfig", "-b", b.Addr, "-k", "inSyncReplicas", "-v", "2"),
 	}
 }
@@ -30,9 +30,9 @@ func alertsFailing(s *Snapshot, b *Broker) *Finding {
 	}
 	failure := b.report.Webhook
 	f := &Finding{
-		detail: b.Addr, Since: s.ago(failure.ForMs), Level: Watch, What: i18n.T("cannot deliver alerts to its webhook"),
+		detail: b.Addr, Since: s.ago(failure.ForMs), Level: Warning, What: i18n.T("cannot deliver alerts to its webhook"),
 		Evidence: i18n.T("Last error: {1}", failure.Error),
-		WayOut:   i18n.T("Check the receiver, and the consoleWebhook keys of {1}. Then send a test alert from its console, or with rocketd console test-alert.", b.Addr),
+		Remedy:   i18n.T("Check the receiver, and the consoleWebhook keys of {1}. Then send a test alert from its console, or with rocketd console test-alert.", b.Addr),
 	}
 	if !failure.GaveUp {
 		f.grace = s.limits.Restart

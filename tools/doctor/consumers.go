@@ -29,9 +29,9 @@ func modelsDiffer(_ *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("consumers mix clustering and broadcasting, so the clustering ones miss queues"),
+		Level: Critical, What: i18n.T("consumers mix clustering and broadcasting, so the clustering ones miss queues"),
 		Evidence: i18n.T("{1} uses broadcasting, but {2} clustering.", broadcaster, clusterer),
-		WayOut:   i18n.T("Use the same message model in all consumers, or a separate group for each."), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Remedy:   i18n.T("Use the same message model in all consumers, or a separate group for each."), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 
@@ -44,9 +44,9 @@ func listenersDiffer(_ *Snapshot, g *Group) *Finding {
 		orderly, concurrent = concurrent, orderly
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("consumers mix orderly and concurrent listeners, so some queues are consumed out of order"),
+		Level: Warning, What: i18n.T("consumers mix orderly and concurrent listeners, so some queues are consumed out of order"),
 		Evidence: i18n.T("{1} has an orderly listener, but {2} a concurrent one.", orderly.id, concurrent.id),
-		WayOut:   i18n.T("Use the same kind of listener in all consumers."), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Remedy:   i18n.T("Use the same kind of listener in all consumers."), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 
@@ -62,9 +62,9 @@ func namespacesDiffer(_ *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("consumers of different namespaces share the group, so they get each other's messages"),
+		Level: Warning, What: i18n.T("consumers of different namespaces share the group, so they get each other's messages"),
 		Evidence: i18n.T("{1} has namespaceV2={2}, but {3} has {4}. namespaceV2 does not separate topics or groups.", a.id, namespace(a), b.id, namespace(b)),
-		WayOut:   i18n.T("Give each environment its own topic and group names, or its own cluster."), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Remedy:   i18n.T("Give each environment its own topic and group names, or its own cluster."), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 
@@ -75,7 +75,7 @@ func allocationDiffers(s *Snapshot, g *Group) *Finding {
 	if !shared && a == nil || g.Broadcasts() || modelsDiffer(s, g) != nil || sameClientID(s, g) != nil {
 		return nil
 	}
-	f := &Finding{Level: Watch, WayOut: sameAllocation(), Command: i18n.Command("consumerStatus", "-g", g.Name)}
+	f := &Finding{Level: Warning, Remedy: sameAllocation(), Command: i18n.Command("consumerStatus", "-g", g.Name)}
 	if shared {
 		f.What, f.Evidence = i18n.T("two consumers hold queue {1}/{2} of {3}, so both get its messages", mq.BrokerName, mq.QueueID, mq.Topic), g.reported.allocation(mq.Topic)
 	} else {
@@ -95,9 +95,9 @@ func rebalancing(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, Since: s.ago(flaps.FirstMs), What: i18n.T("consumers keep joining and leaving, so the group rebalances and repeats messages"),
+		Level: Warning, Since: s.ago(flaps.FirstMs), What: i18n.T("consumers keep joining and leaving, so the group rebalances and repeats messages"),
 		Evidence: i18n.T("In {1}, {2} consumers left soon after they had joined; the last one, {3}, after {4}.", millis(flaps.FirstMs), flaps.Count, flaps.Name, millis(flaps.TookMs)),
-		WayOut:   i18n.T("Check whether a consumer crashes, loses its connection, or is created for each request."), Command: i18n.Command("consumerConnection", "-g", g.Name),
+		Remedy:   i18n.T("Check whether a consumer crashes, loses its connection, or is created for each request."), Command: i18n.Command("consumerConnection", "-g", g.Name),
 	}
 	return f.noteIf(!s.ongoing(flaps))
 }
@@ -108,12 +108,12 @@ func acksLate(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, Since: s.ago(late.FirstMs), What: i18n.T("processing takes longer than the invisible time, so messages are redelivered"),
+		Level: Warning, Since: s.ago(late.FirstMs), What: i18n.T("processing takes longer than the invisible time, so messages are redelivered"),
 		Evidence: i18n.T("{1} acknowledgements came too late; the last one, in {2}, {3} after the delivery.", late.Count, late.Name, millis(late.TookMs)),
-		WayOut:   raiseInvisibleTime(), Command: i18n.Command("consumerProgress", "-g", g.Name),
+		Remedy:   raiseInvisibleTime(), Command: i18n.Command("consumerProgress", "-g", g.Name),
 	}
 	if !s.ongoing(late) {
-		f.Level = Fine
+		f.Level = OK
 	}
 	return f
 }
@@ -128,7 +128,7 @@ func broadcastStalled(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, cause: "broadcast", What: i18n.T("a broadcasting consumer is stalled"), WayOut: checkThreads(),
+		Level: Warning, cause: "broadcast", What: i18n.T("a broadcasting consumer is stalled"), Remedy: checkThreads(),
 		Command: i18n.Command("consumerStatus", "-g", g.Name, "-s"),
 	}
 	for _, m := range g.reported.members {
@@ -140,7 +140,7 @@ func broadcastStalled(s *Snapshot, g *Group) *Finding {
 	for _, mq := range adminclient.SortQueues(g.seen.queues) {
 		if p := g.seen.queues[mq]; millis(min(p.AgeMs, p.StillMs)) >= s.limits.MessageAge {
 			f.Evidence = i18n.T("In {1}, queue {2}/{3}, the message at offset {4} has waited for {5}.", mq.Topic, mq.BrokerName, mq.QueueID, p.Next, millis(p.AgeMs))
-			f.WayOut = i18n.T("A consumer does not pull it. Check whether one is suspended, or its listener hangs.")
+			f.Remedy = i18n.T("A consumer does not pull it. Check whether one is suspended, or its listener hangs.")
 			return f
 		}
 	}

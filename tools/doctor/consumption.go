@@ -66,9 +66,9 @@ func (s *Snapshot) blockageOf(r rejection) *blockage {
 	if r.Cause == diagnostics.CauseRateLimit {
 		evidence = i18n.T("{1} delayed {2} {2|request|requests}: {3}", r.broker.Name, r.Count, r.Remark)
 	}
-	level := Watch
+	level := Warning
 	if s.sustained(r) {
-		level = Wrong
+		level = Critical
 	}
 	return &blockage{level, r.variant(), what, evidence, remedy, command}
 }
@@ -76,20 +76,20 @@ func (s *Snapshot) blockageOf(r rejection) *blockage {
 // blockingSetting returns the setting that keeps a group from reading a queue, or nil.
 func (s *Snapshot) blockingSetting(b *Broker, group string, mq protocol.MessageQueue) *blockage {
 	if perm, err := strconv.Atoi(b.Config["brokerPermission"]); err == nil && int32(perm)&protocol.PermRead == 0 {
-		return &blockage{Wrong, "broker", i18n.T("the Broker is not readable"), i18n.T("{1} has brokerPermission={2}.", b.Name, perm),
+		return &blockage{Critical, "broker", i18n.T("the Broker is not readable"), i18n.T("{1} has brokerPermission={2}.", b.Name, perm),
 			i18n.T("Make the Broker readable."), i18n.Command("updateBrokerConfig", "-b", b.Addr, "-k", "brokerPermission", "-v", "6")}
 	}
 	if cfg := b.consume.groups[group]; cfg != nil && !cfg.ConsumeEnable {
-		return &blockage{Wrong, "group", i18n.T("consumption is disabled for the group"), i18n.T("On {1} the group has consumeEnable=false.", b.Name),
+		return &blockage{Critical, "group", i18n.T("consumption is disabled for the group"), i18n.T("On {1} the group has consumeEnable=false.", b.Name),
 			i18n.T("Enable it with updateSubGroup --keep -s true."), i18n.Command("updateSubGroup", "-c", b.Cluster, "-g", group, "--keep", "-s", "true")}
 	}
 	if b.consume.groups != nil && b.consume.groups[group] == nil && b.Config["autoCreateSubscriptionGroup"] == "false" {
-		return &blockage{Wrong, "no-group", i18n.T("the group does not exist on {1}", b.Name), i18n.T("{1} has queues of {2}, and autoCreateSubscriptionGroup=false.", b.Name, mq.Topic),
+		return &blockage{Critical, "no-group", i18n.T("the group does not exist on {1}", b.Name), i18n.T("{1} has queues of {2}, and autoCreateSubscriptionGroup=false.", b.Name, mq.Topic),
 			i18n.T("Create the group on all Brokers."), i18n.Command("updateSubGroup", "-b", b.Addr, "-g", group)}
 	}
 	for _, p := range s.Parts(mq.Topic) {
 		if p.Broker == b && p.Perm&protocol.PermRead == 0 {
-			return &blockage{Wrong, "topic", i18n.T("the topic {1} is not readable", mq.Topic), i18n.T("On {1} the topic has perm={2}.", b.Name, p.Perm),
+			return &blockage{Critical, "topic", i18n.T("the topic {1} is not readable", mq.Topic), i18n.T("On {1} the topic has perm={2}.", b.Name, p.Perm),
 				i18n.T("Make the topic readable."), i18n.Command("updateTopicPerm", "-c", b.Cluster, "-t", mq.Topic, "-p", "6")}
 		}
 	}
@@ -98,11 +98,11 @@ func (s *Snapshot) blockingSetting(b *Broker, group string, mq protocol.MessageQ
 			n, fewer := p.Broker.consume.readQueues[mq.Topic]
 			return p.Broker.Name, fewer && n == readable
 		})
-		return &blockage{Wrong, "queues", i18n.T("the topic {1} has fewer read queues than write queues", mq.Topic), i18n.T("On {1} the topic has readQueueNums={2}, so no consumer reads the messages in queue {2} and above.", brokers, readable),
+		return &blockage{Critical, "queues", i18n.T("the topic {1} has fewer read queues than write queues", mq.Topic), i18n.T("On {1} the topic has readQueueNums={2}, so no consumer reads the messages in queue {2} and above.", brokers, readable),
 			i18n.T("Raise readQueueNums with updateTopic --keep -r."), i18n.Command("topicRoute", "-t", mq.Topic)}
 	}
 	if b.consume.forbidden[group][mq.Topic]&protocol.PermRead != 0 {
-		return &blockage{Wrong, "forbidden", i18n.T("the group is forbidden to read {1}", mq.Topic), i18n.T("{1} has an entry for it in forbiddenTable.", b.Name),
+		return &blockage{Critical, "forbidden", i18n.T("the group is forbidden to read {1}", mq.Topic), i18n.T("{1} has an entry for it in forbiddenTable.", b.Name),
 			i18n.T("Allow it with updateAndGetGroupReadForbidden of the Java admin library."), ""}
 	}
 	return nil
@@ -111,7 +111,7 @@ func (s *Snapshot) blockingSetting(b *Broker, group string, mq protocol.MessageQ
 func (b *blockage) finding() *Finding {
 	return &Finding{
 		Kind: "consumption-blocked", Level: b.level, ServerSide: true, cause: b.cause,
-		What: i18n.T("the server blocks consumption: {1}", b.what), Evidence: b.evidence, WayOut: b.remedy, Command: b.command,
+		What: i18n.T("the server blocks consumption: {1}", b.what), Evidence: b.evidence, Remedy: b.remedy, Command: b.command,
 	}
 }
 
@@ -217,7 +217,7 @@ func deliveriesFailed(s *Snapshot, g *Group) *Finding {
 // the consumers' counts cover Java Brokers, orderly listeners and broadcasting.
 func consumersFailing(s *Snapshot, g *Group) *Finding {
 	f := &Finding{
-		Level: Wrong, What: i18n.T("consumers fail most messages"), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Level: Critical, What: i18n.T("consumers fail most messages"), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 	counted, own, percent := g.failures, g.reported, float64(s.limits.FailurePercent)
 	switch {
@@ -236,6 +236,6 @@ func consumersFailing(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	why := s.explainFailures(g)
-	f.Evidence, f.WayOut, f.cause = join(why.cause, f.Evidence), why.advice, i18n.English.Text(why.advice)
+	f.Evidence, f.Remedy, f.cause = join(why.cause, f.Evidence), why.advice, i18n.English.Text(why.advice)
 	return f
 }

@@ -82,7 +82,7 @@ func (s *Snapshot) discardFindings() (found []*Finding) {
 		f := &Finding{Kind: "messages-discarded", Subject: cmp.Or(d.Group, d.Topic, d.Broker), Group: g, Since: d.First, Evidence: d.evidence(),
 			detail: d.Cause, cause: d.Cause, recurred: d.Last}
 		if d.explain(f); s.At.Sub(d.Last) > discardCriticalFor {
-			f.Level = Watch
+			f.Level = Warning
 		}
 		if b := s.serving[d.Broker]; d.Cause == diagnostics.CauseExpired && b != nil {
 			s.adviseOnRetention(f, b, d.Topic)
@@ -142,53 +142,53 @@ func (d Discards) withOrigin(evidence i18n.Phrase) i18n.Phrase {
 	return evidence
 }
 
-// explain sets a finding's level and texts. The level is Watch if the messages may have been unwanted, or may not be lost.
+// explain sets a finding's level and texts. The level is Warning if the messages may have been unwanted, or may not be lost.
 func (d Discards) explain(f *Finding) {
-	switch f.Level = Wrong; d.Cause {
+	switch f.Level = Critical; d.Cause {
 	case diagnostics.CauseExpired:
 		f.What = i18n.T("retention deleted {1} {1|message|messages} before the group received {1|it|them}", d.Count)
-		f.WayOut = i18n.T("Keep the consumers running and caught up, raise fileReservedTime, or add disk space. Delete the group if it is unused.")
+		f.Remedy = i18n.T("Keep the consumers running and caught up, raise fileReservedTime, or add disk space. Delete the group if it is unused.")
 	case diagnostics.CauseNoRetryQueue:
 		f.What = i18n.T("{1} failed {1|message was|messages were} discarded, because the group has no retry queue", d.Count)
-		f.WayOut = i18n.T("Set retryQueueNums with updateSubGroup --keep -q 1. Reset the offset to consume the messages again.")
+		f.Remedy = i18n.T("Set retryQueueNums with updateSubGroup --keep -q 1. Reset the offset to consume the messages again.")
 	case diagnostics.CauseRedelivery:
 		f.What = i18n.T("unacknowledged messages could not be redelivered")
-		f.WayOut = i18n.T("The Broker's logs name the cause. Reset the offset to consume the remaining messages again.")
+		f.Remedy = i18n.T("The Broker's logs name the cause. Reset the offset to consume the remaining messages again.")
 	case diagnostics.CauseUnresolved:
 		f.What, f.Page = i18n.T("{1} {1|transaction was|transactions were} discarded without a commit or rollback", d.Count), "waiting"
-		f.WayOut = i18n.T("Make the producer's transaction check return commit or rollback, and keep a producer of its group running. The messages are in TRANS_CHECK_MAX_TIME_TOPIC.")
+		f.Remedy = i18n.T("Make the producer's transaction check return commit or rollback, and keep a producer of its group running. The messages are in TRANS_CHECK_MAX_TIME_TOPIC.")
 	case diagnostics.CauseUndeliverable:
-		f.What, f.WayOut, f.Page = i18n.T("has lost delayed or scheduled messages"), resendScheduled, "waiting"
+		f.What, f.Remedy, f.Page = i18n.T("has lost delayed or scheduled messages"), resendScheduled, "waiting"
 	case diagnostics.CauseUnreadable:
 		f.What = i18n.T("{1} unreadable {1|message was|messages were} skipped", d.Count)
-		f.WayOut = i18n.T("Check the Broker's disk, and run rocketd store check. A replica or backup may have the messages.")
+		f.Remedy = i18n.T("Check the Broker's disk, and run rocketd store check. A replica or backup may have the messages.")
 	case diagnostics.CauseClientSkip:
-		f.Level, f.What = Watch, i18n.T("a consumer skipped {1} {1|message|messages} that the group never received", d.Count)
-		f.WayOut = i18n.T("Check where the application seeks or commits offsets. Reset the offset to consume the messages.")
+		f.Level, f.What = Warning, i18n.T("a consumer skipped {1} {1|message|messages} that the group never received", d.Count)
+		f.Remedy = i18n.T("Check where the application seeks or commits offsets. Reset the offset to consume the messages.")
 	case diagnostics.CauseSubscriptions:
-		f.Level, f.What = Watch, i18n.T("{1} {1|message was|messages were} skipped while consumers had different subscriptions", d.Count)
-		f.WayOut = i18n.T("Reset the offset to consume the messages. Set the group attribute subscription.hold before the next deployment.")
+		f.Level, f.What = Warning, i18n.T("{1} {1|message was|messages were} skipped while consumers had different subscriptions", d.Count)
+		f.Remedy = i18n.T("Reset the offset to consume the messages. Set the group attribute subscription.hold before the next deployment.")
 	case diagnostics.CauseUnsubscribed:
-		f.Level, f.What = Watch, i18n.T("{1} {1|message was|messages were} filtered out, because the last subscriber had left", d.Count)
-		f.WayOut = i18n.T("If the group needs them, subscribe to them again and reset the offset.")
+		f.Level, f.What = Warning, i18n.T("{1} {1|message was|messages were} filtered out, because the last subscriber had left", d.Count)
+		f.Remedy = i18n.T("If the group needs them, subscribe to them again and reset the offset.")
 	case diagnostics.CauseFilterError:
-		f.Level, f.What = Watch, i18n.T("the SQL92 filter failed on {1} {1|message|messages}, which the group did not receive", d.Count)
-		f.WayOut = i18n.T("Correct the expression or the producer's property. Then reset the offset to consume the messages.")
+		f.Level, f.What = Warning, i18n.T("the SQL92 filter failed on {1} {1|message|messages}, which the group did not receive", d.Count)
+		f.Remedy = i18n.T("Correct the expression or the producer's property. Then reset the offset to consume the messages.")
 	case diagnostics.CauseLiteExpired:
-		f.Level, f.What = Watch, i18n.T("lite topics expired with {1} unconsumed {1|message|messages}", d.Count)
-		f.WayOut = i18n.T("Raise the topic's lite.topic.expiration, or consume its lite topics sooner.")
+		f.Level, f.What = Warning, i18n.T("lite topics expired with {1} unconsumed {1|message|messages}", d.Count)
+		f.Remedy = i18n.T("Raise the topic's lite.topic.expiration, or consume its lite topics sooner.")
 	case diagnostics.CauseLightExpired:
-		f.Level, f.What = Watch, i18n.T("retention deleted {1} {1|message|messages} before the group received {1|it|them}", d.Count)
-		f.WayOut = i18n.T("Consume lite topics and light message queues sooner, raise fileReservedTime, or add disk space.")
+		f.Level, f.What = Warning, i18n.T("retention deleted {1} {1|message|messages} before the group received {1|it|them}", d.Count)
+		f.Remedy = i18n.T("Consume lite topics and light message queues sooner, raise fileReservedTime, or add disk space.")
 	case diagnostics.CauseQueuesRemoved:
-		f.Level, f.What = Watch, i18n.T("unconsumed messages are in queues that were removed from the topic")
-		f.WayOut = i18n.T("Raise readQueueNums with updateTopic --keep -r.")
+		f.Level, f.What = Warning, i18n.T("unconsumed messages are in queues that were removed from the topic")
+		f.Remedy = i18n.T("Raise readQueueNums with updateTopic --keep -r.")
 	case diagnostics.CausePossibleLoss:
-		f.Level, f.What = Watch, i18n.T("may have lost acknowledged messages")
-		f.WayOut = i18n.T("Compare with the producers' logs, and resend what is missing. Let each group catch up, then reset it to before the failure.")
+		f.Level, f.What = Warning, i18n.T("may have lost acknowledged messages")
+		f.Remedy = i18n.T("Compare with the producers' logs, and resend what is missing. Let each group catch up, then reset it to before the failure.")
 	default:
-		f.Level, f.What = Watch, i18n.T("{1} {1|message was|messages were} discarded: {2}", d.Count, d.Cause)
-		f.WayOut = i18n.T("The Broker's logs name the cause.")
+		f.Level, f.What = Warning, i18n.T("{1} {1|message was|messages were} discarded: {2}", d.Count, d.Cause)
+		f.Remedy = i18n.T("The Broker's logs name the cause.")
 	}
 	if d.Count > 0 && (d.Cause == diagnostics.CauseRedelivery || d.Cause == diagnostics.CauseUndeliverable) {
 		f.Evidence = i18n.T("Discarded messages: {1}. {2}", d.Count, f.Evidence)
@@ -216,10 +216,10 @@ func routeCounters(kv map[string]string) (all []routeCounter) {
 func routeSkips(s *Snapshot) (found []*Finding) {
 	for _, c := range s.routeCounters {
 		f := &Finding{
-			Kind: "messages-discarded", Level: Watch, Subject: c.topic, Topic: c.topic, ServerSide: true, Page: "routes", cause: "route-lost",
+			Kind: "messages-discarded", Level: Warning, Subject: c.topic, Topic: c.topic, ServerSide: true, Page: "routes", cause: "route-lost",
 			What:     i18n.T("{1} {1|message was|messages were} not replicated from {2}", c.count, c.from),
 			Evidence: i18n.T("Retention in the source cluster deleted them first."),
-			WayOut:   i18n.T("Send the messages again if they are needed. Then delete the route's counter."),
+			Remedy:   i18n.T("Send the messages again if they are needed. Then delete the route's counter."),
 			Command:  i18n.Command("deleteKvConfig", "-s", routestate.Namespace, "-k", c.key),
 		}
 		if strings.HasPrefix(c.key, diagnostics.RouteRefusedKey) {
@@ -239,7 +239,7 @@ func scheduledLost(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("has lost delayed or scheduled messages"), WayOut: resendScheduled, Page: "waiting",
+		Level: Critical, What: i18n.T("has lost delayed or scheduled messages"), Remedy: resendScheduled, Page: "waiting",
 		Evidence: i18n.T("Retention has deleted scheduled messages that are not due yet."),
 	}
 }

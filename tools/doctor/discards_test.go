@@ -36,11 +36,11 @@ func TestADismissedDiscardReturnsWithTheNextOne(t *testing.T) {
 	p.diagnose(0)
 	require.Equal(t, "wrong messages-discarded", p.diagnose(time.Second))
 	f := p.last.Findings[0]
-	require.NoError(t, Dismiss(new(p.asker()), f, "operator", 0))
+	require.NoError(t, Dismiss(new(p.admin()), f, "operator", 0))
 	require.Empty(t, p.diagnose(time.Second))
 	discarded(0)
 	require.Equal(t, "wrong messages-discarded", p.diagnose(time.Second))
-	require.NoError(t, Dismiss(new(p.asker()), f, "operator", time.Hour))
+	require.NoError(t, Dismiss(new(p.admin()), f, "operator", time.Hour))
 	require.Empty(t, p.diagnose(time.Minute), "a dismissal with a duration also covers new discards")
 }
 

@@ -52,9 +52,9 @@ func (b *Broker) Disk() Disk {
 	}
 	switch {
 	case d.Percent > d.RefusesFrom:
-		d.Level = Wrong
+		d.Level = Critical
 	case d.Percent > d.DeletesFrom-b.diskMargin, d.FullIn > 0 && d.FullIn < diskForecastHorizon:
-		d.Level = Watch
+		d.Level = Warning
 	}
 	return d
 }
@@ -73,9 +73,9 @@ func diskFull(_ *Snapshot, b *Broker) *Finding {
 	d := b.Disk()
 	what := i18n.T("disk {1} % full", d.Percent)
 	switch {
-	case d.Level == Fine:
+	case d.Level == OK:
 		return nil
-	case d.Level == Wrong:
+	case d.Level == Critical:
 		what = i18n.T("disk {1} % full: sends are rejected", d.Percent)
 	case d.FullIn > 0:
 		what = i18n.T("disk {1} %, full in about {2}", d.Percent, d.FullIn)
@@ -87,6 +87,6 @@ func diskFull(_ *Snapshot, b *Broker) *Finding {
 	return &Finding{
 		detail: b.Addr, Level: d.Level, What: what, Command: i18n.Command("deleteExpiredCommitLog", "-b", b.Addr),
 		Evidence: i18n.T("{1} has {2} free. Above {3} % it deletes messages before they expire; above {4} % it rejects sends.", b.Addr, i18n.Bytes(d.FreeBytes), d.DeletesFrom, d.RefusesFrom),
-		WayOut:   remedy,
+		Remedy:   remedy,
 	}
 }

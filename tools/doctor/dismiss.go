@@ -73,7 +73,7 @@ type storedDismissal struct {
 
 // Dismiss hides a finding for a duration or, if that is 0, until Undismiss. by names the operator. After an error, the
 // dismissal is still in effect if any NameServer has stored it.
-func Dismiss(a *adminclient.Asker, f Finding, by string, duration time.Duration) error {
+func Dismiss(a *adminclient.Admin, f Finding, by string, duration time.Duration) error {
 	now := a.Clock.Now()
 	stored := storedDismissal{By: by, AtMs: now.UnixMilli(), Level: f.Level.String(), Decommissions: f.brokerUnregistered}
 	if duration > 0 {
@@ -83,7 +83,7 @@ func Dismiss(a *adminclient.Asker, f Finding, by string, duration time.Duration)
 }
 
 // Undismiss undoes a dismissal.
-func Undismiss(a *adminclient.Asker, id string) error {
+func Undismiss(a *adminclient.Admin, id string) error {
 	if a.CallAllNameServers(adminclient.Request(protocol.DeleteKVConfig, protocol.DeleteKVConfigHeader{Namespace: dismissalNamespace, Key: dismissalKey(id)})) == nil {
 		return nil
 	}
@@ -92,7 +92,7 @@ func Undismiss(a *adminclient.Asker, id string) error {
 }
 
 // storeDismissal writes a dismissal to all NameServers. Unreachable NameServers are an error only if all are.
-func storeDismissal(a *adminclient.Asker, id string, stored storedDismissal) error {
+func storeDismissal(a *adminclient.Admin, id string, stored storedDismissal) error {
 	value, err := json.Marshal(stored)
 	if err != nil {
 		return err
@@ -139,13 +139,13 @@ func (l *collector) readDismissals() {
 	}
 	for _, id := range slices.Sorted(maps.Keys(latest)) {
 		stored := latest[id]
-		d := Dismissal{ID: id, By: stored.By, At: time.UnixMilli(stored.AtMs), level: map[string]Level{Watch.String(): Watch, Wrong.String(): Wrong}[stored.Level]}
+		d := Dismissal{ID: id, By: stored.By, At: time.UnixMilli(stored.AtMs), level: map[string]Level{Warning.String(): Warning, Critical.String(): Critical}[stored.Level]}
 		if d.decommissions = stored.Decommissions; stored.UntilMs != 0 {
 			d.Until = time.UnixMilli(stored.UntilMs)
 		}
 		l.Dismissed = append(l.Dismissed, d)
 	}
-	l.Dismissed = slices.DeleteFunc(l.Dismissed, func(d Dismissal) bool { return d.level == Fine || !d.Until.IsZero() && !l.At.Before(d.Until) })
+	l.Dismissed = slices.DeleteFunc(l.Dismissed, func(d Dismissal) bool { return d.level == OK || !d.Until.IsZero() && !l.At.Before(d.Until) })
 }
 
 // dismissal returns the dismissal of a finding, or nil.

@@ -22,7 +22,7 @@ func withSecondMaster(t *testing.T, fault func(*fixture)) *fixture {
 	fault(p)
 	p.diagnose(time.Minute)
 	require.Equal(t, "wrong broker-unavailable", p.diagnose(time.Minute))
-	require.NoError(t, Dismiss(new(p.asker()), p.last.Findings[0], "operator", 0))
+	require.NoError(t, Dismiss(new(p.admin()), p.last.Findings[0], "operator", 0))
 	require.Empty(t, p.diagnose(time.Second))
 	return p
 }

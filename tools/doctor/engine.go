@@ -109,7 +109,7 @@ func (s *Snapshot) evaluate(prev *Snapshot) {
 	s.problemSince = map[string]time.Time{}
 	results := s.applyRules()
 	for _, f := range results {
-		if f.Level != Fine {
+		if f.Level != OK {
 			s.report(f, prev)
 		}
 	}
@@ -145,14 +145,14 @@ func (s *Snapshot) report(f *Finding, prev *Snapshot) {
 func (s *Snapshot) belowWarning(results []*Finding) (observed, noted []Finding) {
 	reported := map[[2]string]bool{}
 	for _, f := range results {
-		if f.Level != Fine {
+		if f.Level != OK {
 			reported[[2]string{f.Kind, f.Subject}] = true
 		}
 	}
 	for _, f := range results {
 		explained := slices.ContainsFunc(causesOf[f.Kind], func(cause string) bool { return reported[[2]string{cause, f.Subject}] })
 		switch {
-		case f.Level != Fine, explained, s.dismissal(f.ID) != nil:
+		case f.Level != OK, explained, s.dismissal(f.ID) != nil:
 		case f.isNote:
 			noted = append(noted, *f)
 		default:

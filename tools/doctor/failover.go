@@ -86,9 +86,9 @@ func controllerDown(s *Snapshot, c *Controller, m *ControllerMember) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, Subject: "Controller " + m.Addr, ID: "controller-down/" + m.Addr, Since: m.errSince,
+		Level: Warning, Subject: "Controller " + m.Addr, ID: "controller-down/" + m.Addr, Since: m.errSince,
 		What: i18n.T("does not respond: failover depends on the other controllers"), Evidence: i18n.T("Last error: {1}", m.Err),
-		WayOut: i18n.T("Start the controller, or check its log and the network."),
+		Remedy: i18n.T("Start the controller, or check its log and the network."),
 	}
 	if !m.errSince.IsZero() {
 		f.grace = s.limits.Restart
@@ -102,17 +102,17 @@ func controllerLeaderless(_ *Snapshot, c *Controller) *Finding {
 	}
 	first := c.Members[0]
 	f := &Finding{
-		Level: Watch, detail: c.groups[0],
+		Level: Warning, detail: c.groups[0],
 		What:     i18n.T("has no leader: there is no failover for {1}", namesWhere(c.groups, func(name string) (string, bool) { return name, true })),
 		Evidence: i18n.T("Responding members: {1} of {2}.", c.responding(), len(c.Members)),
-		WayOut:   i18n.T("Start more than half of the controllers. Their first start needs all of them."),
+		Remedy:   i18n.T("Start more than half of the controllers. Their first start needs all of them."),
 	}
 	if i := slices.IndexFunc(c.Members, func(m *ControllerMember) bool { return m.Err == nil }); i >= 0 {
 		f.Command = i18n.Command("getControllerMetaData", "-a", c.Members[i].Addr)
 		return f
 	}
 	f.cause, f.Evidence = "unreachable", i18n.T("No controller responds. {1}: {2}", first.Addr, first.Err)
-	f.WayOut = i18n.T("Start the controllers, or correct controllerAddr. If only this machine cannot reach them, dismiss this finding.")
+	f.Remedy = i18n.T("Start the controllers, or correct controllerAddr. If only this machine cannot reach them, dismiss this finding.")
 	return f
 }
 
@@ -122,14 +122,14 @@ func groupRecovering(s *Snapshot, g *ReplicaGroup) *Finding {
 	}
 	leader, serving := g.controller.Leader.Addr, s.serving[g.Name]
 	f := &Finding{
-		Level: Watch, What: i18n.T("has no failover: the controller does not know its SyncStateSet"),
+		Level: Warning, What: i18n.T("has no failover: the controller does not know its SyncStateSet"),
 		Evidence: i18n.T("The controller {1} has lost its state, or the group has lost its in-sync replicas.", leader),
-		WayOut:   i18n.T("Start all Brokers of the group, then elect its last master with mqadmin electMaster."),
+		Remedy:   i18n.T("Start all Brokers of the group, then elect its last master with mqadmin electMaster."),
 		Command:  i18n.Command("getSyncStateSet", "-a", leader, "-b", g.Name),
 	}
 	if g.unknown {
 		f.cause, f.Evidence = "unknown", i18n.T("The controller {1} has no record of this replica group.", leader)
-		f.WayOut = i18n.T("Check controllerAddr. If a Java controller has lost its state, register the group again; see docs/reference/controller.md.")
+		f.Remedy = i18n.T("Check controllerAddr. If a Java controller has lost its state, register the group again; see docs/reference/controller.md.")
 	}
 	for _, r := range g.NotInSyncReplicas {
 		if serving.ID == adminclient.MasterID && r.Alive && r.BrokerAddr == serving.Addr {
@@ -146,9 +146,9 @@ func noElectedMaster(s *Snapshot, g *ReplicaGroup) *Finding {
 	}
 	inSync, _ := g.Replicas()
 	return &Finding{
-		cause: "controller", Level: Wrong, What: i18n.T("has no master and accepts no messages"),
+		cause: "controller", Level: Critical, What: i18n.T("has no master and accepts no messages"),
 		Evidence: i18n.T("The controller elects only an in-sync replica: {1}.", inSync),
-		WayOut:   i18n.T("Start one of them, and check that it can reach the controllers."),
+		Remedy:   i18n.T("Start one of them, and check that it can reach the controllers."),
 		Command:  i18n.Command("getSyncStateSet", "-a", g.controller.Leader.Addr, "-b", g.Name),
 	}
 }

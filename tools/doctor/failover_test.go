@@ -74,7 +74,7 @@ func TestControllerFindings(t *testing.T) {
 			c.slave.Config = "enableControllerMode=true\ncontrollerAddr=all:9878\n"
 			c.master.Config = c.slave.Config + "brokerRole=SYNC_MASTER"
 			tc.fault(c)
-			a := c.asker()
+			a := c.admin()
 			a.Client = c
 			first := Look(a, nil)
 			c.clock.Advance(time.Second)

@@ -16,9 +16,9 @@ import (
 type Level int
 
 const (
-	Fine  Level = iota
-	Watch       // Warning: needs attention, or will become critical
-	Wrong       // Critical: messages are not getting through now
+	OK       Level = iota
+	Warning        // needs attention, or will become critical
+	Critical       // messages are not getting through now
 )
 
 func (l Level) String() string { return [...]string{"fine", "watch", "wrong"}[l] }
@@ -28,7 +28,7 @@ func (l Level) Label() i18n.Phrase {
 	return [...]i18n.Phrase{i18n.T("OK"), i18n.T("Warning"), i18n.T("Critical")}[l]
 }
 
-// Finding is the result of a rule. With the Level Fine it is an observation or a note, which raise no alert.
+// Finding is the result of a rule. With the Level OK it is an observation or a note, which raise no alert.
 type Finding struct {
 	Kind     string // the type of problem, as listed in docs/reference/findings.md
 	Level    Level
@@ -36,7 +36,7 @@ type Finding struct {
 	Group    *Group // nil unless the subject is a consumer group
 	What     i18n.Phrase
 	Evidence i18n.Phrase
-	WayOut   i18n.Phrase
+	Remedy   i18n.Phrase
 	Command  string // mqadmin command that shows details or fixes the problem
 	Page     string // console page with details, including the query string
 
@@ -58,7 +58,7 @@ type Finding struct {
 
 // observation returns a result with a measured effect on messages that may be intended, brief or over.
 func observation(what, evidence, advice i18n.Phrase) *Finding {
-	return &Finding{What: what, Evidence: evidence, WayOut: advice}
+	return &Finding{What: what, Evidence: evidence, Remedy: advice}
 }
 
 func note(what, evidence, advice i18n.Phrase) *Finding {
@@ -67,7 +67,7 @@ func note(what, evidence, advice i18n.Phrase) *Finding {
 
 func (f *Finding) noteIf(harmless bool) *Finding {
 	if harmless {
-		f.Level, f.isNote = Fine, true
+		f.Level, f.isNote = OK, true
 	}
 	return f
 }
@@ -77,7 +77,7 @@ func (f Finding) Severity() i18n.Phrase {
 	switch {
 	case f.isNote:
 		return i18n.T("Note")
-	case f.Level == Fine:
+	case f.Level == OK:
 		return i18n.T("Observation")
 	}
 	return f.Level.Label()
@@ -88,7 +88,7 @@ func Sentences(results []Finding) (lines []i18n.Phrase) {
 	const maxEqual = 10
 	for _, equal := range GroupEqual(results) {
 		for _, f := range equal[:min(len(equal), maxEqual)] {
-			lines = append(lines, i18n.T("{1}: {2}. {3} {4} [{5}]", f.Subject, f.What, f.Evidence, f.WayOut, f.Kind))
+			lines = append(lines, i18n.T("{1}: {2}. {3} {4} [{5}]", f.Subject, f.What, f.Evidence, f.Remedy, f.Kind))
 		}
 		if len(equal) > maxEqual {
 			lines = append(lines, i18n.T("{1} more", len(equal)-maxEqual))
@@ -183,8 +183,8 @@ func (s *Snapshot) selectAbout(name string, results []Finding) (found []Finding)
 	return found
 }
 
-// Doubts returns how much longer queues with old messages must be observed to know whether they are stalled.
-func (s *Snapshot) Doubts() (wait time.Duration) {
+// PendingObservation returns how much longer queues with old messages must be observed to know whether they are stalled.
+func (s *Snapshot) PendingObservation() (wait time.Duration) {
 	for _, g := range s.Groups {
 		for _, q := range g.Behind {
 			if g.Online != nil && !q.blocked && q.Oldest >= min(s.limits.MessageAge, s.limits.LagAge) {
@@ -197,5 +197,5 @@ func (s *Snapshot) Doubts() (wait time.Duration) {
 
 // Unsure reports whether a problem is suspected but not yet confirmed, so the cluster cannot be called healthy yet.
 func (s *Snapshot) Unsure() bool {
-	return s.Unconfirmed > 0 || s.At.Sub(s.firstAt) < s.limits.Stall && s.Doubts() > 0
+	return s.Unconfirmed > 0 || s.At.Sub(s.firstAt) < s.limits.Stall && s.PendingObservation() > 0
 }

@@ -48,8 +48,8 @@ func (p *fixture) Call(ctx context.Context, addr string, req *protocol.Command) 
 	return p.Cluster.Call(ctx, addr, req)
 }
 
-func (p *fixture) asker() adminclient.Asker {
-	return adminclient.Asker{Ctx: context.Background(), Client: p, Names: []string{admintest.Names}, Clock: p.clock, Timeout: time.Second}
+func (p *fixture) admin() adminclient.Admin {
+	return adminclient.Admin{Ctx: context.Background(), Client: p, Names: []string{admintest.Names}, Clock: p.clock, Timeout: time.Second}
 }
 
 func newFixture() *fixture {
@@ -62,7 +62,7 @@ func newFixture() *fixture {
 
 func (p *fixture) diagnose(after time.Duration) string {
 	p.clock.Advance(after)
-	p.last = Look(p.asker(), p.last)
+	p.last = Look(p.admin(), p.last)
 	var found []string
 	for _, f := range p.last.Findings {
 		found = append(found, f.Level.String()+" "+f.Kind)

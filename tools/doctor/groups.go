@@ -21,22 +21,22 @@ func noConsumers(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Kind: "no-consumers", Level: Watch, What: i18n.T("lag of {1}, and no consumer is connected", g.Lag), Evidence: g.lagEvidence(),
-		WayOut: i18n.T("Start the consumers. If the group is no longer used, delete it with deleteSubGroup."), Command: i18n.Command("consumerProgress", "-g", g.Name),
+		Kind: "no-consumers", Level: Warning, What: i18n.T("lag of {1}, and no consumer is connected", g.Lag), Evidence: g.lagEvidence(),
+		Remedy: i18n.T("Start the consumers. If the group is no longer used, delete it with deleteSubGroup."), Command: i18n.Command("consumerProgress", "-g", g.Name),
 	}
 	// A batch job shuts down between its runs, and usually pulls.
 	switch left := g.seen; {
 	case left.LeftCleanly && left.LeftPuller:
 	case g.Oldest >= s.limits.Job, g.Oldest >= s.limits.MessageAge && !left.LeftCleanly && !left.LeftPuller:
-		f.Level = Wrong
+		f.Level = Critical
 	}
 	if r, left := g.unregistered, g.seen.Left; r != nil {
 		cause, remedy, _ := r.explain()
-		f.cause, f.What, f.WayOut = "heartbeat", i18n.T("lag of {1}: {2}", g.Lag, cause), remedy
+		f.cause, f.What, f.Remedy = "heartbeat", i18n.T("lag of {1}: {2}", g.Lag, cause), remedy
 	} else if left.ClientID != "" {
 		f.Evidence = i18n.T("{1} {2}", f.Evidence, s.departure(left, g.seen.LeftCleanly))
 		if g.seen.leftAtStart() {
-			f.cause, f.WayOut = "start", failsToStart
+			f.cause, f.Remedy = "start", failsToStart
 		}
 	}
 	return f
@@ -48,9 +48,9 @@ func offsetBeyond(s *Snapshot, g *Group) *Finding {
 	}
 	mq := adminclient.SortQueues(g.Beyond)[0]
 	return &Finding{
-		Level: Watch, What: i18n.T("the offset is beyond the end of {1} {1|queue|queues}, so new messages do not count as lag", len(g.Beyond)),
+		Level: Warning, What: i18n.T("the offset is beyond the end of {1} {1|queue|queues}, so new messages do not count as lag", len(g.Beyond)),
 		Evidence: i18n.T("In {1}, queue {2}/{3}, the offset is {4}, but the queue ends at {5}.", mq.Topic, mq.BrokerName, mq.QueueID, g.Beyond[mq].ConsumerOffset, g.Beyond[mq].BrokerOffset),
-		WayOut:   i18n.T("Reset the offsets before the consumers start, or they may miss messages."), Command: i18n.Command("consumerProgress", "-g", g.Name),
+		Remedy:   i18n.T("Reset the offsets before the consumers start, or they may miss messages."), Command: i18n.Command("consumerProgress", "-g", g.Name),
 	}
 }
 
@@ -100,8 +100,8 @@ func lagOld(s *Snapshot, g *Group) *Finding {
 	for _, q := range g.Behind {
 		if g.slow && q.seen == nil || q.moved && q.Oldest-q.Unmoved >= s.limits.LagAge {
 			return &Finding{
-				Kind: "lag-high", Level: Watch, What: i18n.T("lag of {1}, and {2} behind", g.Lag, g.Oldest), Evidence: g.lagEvidence(),
-				WayOut: addConsumers(), Command: i18n.Command("consumerStatus", "-g", g.Name),
+				Kind: "lag-high", Level: Warning, What: i18n.T("lag of {1}, and {2} behind", g.Lag, g.Oldest), Evidence: g.lagEvidence(),
+				Remedy: addConsumers(), Command: i18n.Command("consumerStatus", "-g", g.Name),
 			}
 		}
 	}
@@ -117,9 +117,9 @@ func lagGrows(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Kind: "lag-growing", Level: Watch, What: i18n.T("lag of {1}, and growing", g.Lag),
+		Kind: "lag-growing", Level: Warning, What: i18n.T("lag of {1}, and growing", g.Lag),
 		Evidence: i18n.T("{1} ago the lag was {2}. {3}", s.At.Sub(time.Unix(c[0].Second, 0)), c[0].Value, g.lagEvidence()),
-		WayOut:   addConsumers(), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Remedy:   addConsumers(), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 
@@ -143,9 +143,9 @@ func sameClientID(_ *Snapshot, g *Group) *Finding {
 	for i := 1; i < len(ids); i++ {
 		if ids[i] == ids[i-1] && !slices.ContainsFunc(g.reported.members, func(m *member) bool { return m.id == ids[i] && m.pops() }) {
 			return &Finding{
-				Level: Wrong, What: i18n.T("two consumers have the same client ID, so both are assigned the same queues"),
+				Level: Critical, What: i18n.T("two consumers have the same client ID, so both are assigned the same queues"),
 				Evidence: i18n.T("More than one connection has the client ID {1}.", ids[i]),
-				WayOut:   i18n.T("Give each consumer a unique instanceName."), Command: i18n.Command("consumerConnection", "-g", g.Name),
+				Remedy:   i18n.T("Give each consumer a unique instanceName."), Command: i18n.Command("consumerConnection", "-g", g.Name),
 			}
 		}
 	}
@@ -165,9 +165,9 @@ func newDeadLetters(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("{1} new dead {1|letter|letters}", unseen),
+		Level: Warning, What: i18n.T("{1} new dead {1|letter|letters}", unseen),
 		Evidence: i18n.T("The latest arrived at {1}.", i18n.T("{1} ({2})", newest, i18n.Zone(newest))),
-		WayOut:   i18n.T("Fix the cause, then resend them in the console, or mark them as seen."),
+		Remedy:   i18n.T("Fix the cause, then resend them in the console, or mark them as seen."),
 		Command:  i18n.Command("printMsg", "-t", message.DLQTopic(g.Name)), Page: "dead?group=" + url.QueryEscape(g.Name),
 	}
 }

@@ -55,7 +55,7 @@ func topicIdle(s *Snapshot, t *Topic) *Finding {
 	var producers i18n.Phrase
 	switch vip, closed := b.explainVIP(); {
 	case in.halfMessages[t.Name] > 0:
-		producers, f.WayOut = i18n.T("{1} half {1|message waits|messages wait} for a commit.", in.halfMessages[t.Name]), commitSooner
+		producers, f.Remedy = i18n.T("{1} half {1|message waits|messages wait} for a commit.", in.halfMessages[t.Name]), commitSooner
 	case in.producers == nil:
 		return f
 	case in.producers[t.Name] && b.consume.types[t.Name] != "MIXED":
@@ -63,7 +63,7 @@ func topicIdle(s *Snapshot, t *Topic) *Finding {
 	case remoting == nil:
 		producers = i18n.T("No remoting producer is connected.")
 	case closed:
-		producers, f.WayOut, f.isNote = vip.cause, vip.advice, got.count > 0
+		producers, f.Remedy, f.isNote = vip.cause, vip.advice, got.count > 0
 	default:
 		producers = i18n.T("Producers of {1} are connected.", remoting)
 	}
@@ -107,7 +107,7 @@ func unknownName(s *Snapshot) *Finding {
 		for _, r := range s.otherRejections() {
 			if (r.Group == name && r.Kind != diagnostics.RejectedQuery) || (r.Group == "" && r.Kind == diagnostics.RejectedHeartbeat) {
 				cause, remedy, _ := r.explain()
-				f.What, f.Evidence, f.WayOut = r.effect(cause), join(f.Evidence, r.evidence()), remedy
+				f.What, f.Evidence, f.Remedy = r.effect(cause), join(f.Evidence, r.evidence()), remedy
 				return f
 			}
 		}

@@ -82,8 +82,8 @@ func liteUnsubscribed(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("has unconsumed messages in a lite topic without a subscriber"), Evidence: t.evidence(),
-		WayOut:  i18n.T("Subscribe to it again, or set lite.topic.expiration on {1} so that unused lite topics are deleted.", t.parent),
+		Level: Warning, What: i18n.T("has unconsumed messages in a lite topic without a subscriber"), Evidence: t.evidence(),
+		Remedy:  i18n.T("Subscribe to it again, or set lite.topic.expiration on {1} so that unused lite topics are deleted.", t.parent),
 		Command: t.command(g),
 	}
 }

@@ -67,9 +67,9 @@ func (l *collector) queryNameServers() {
 
 // KnownGroups returns the replica groups of a cluster that any NameServer has on record, unless they are decommissioned.
 // It queries only NameServers, and fails if none responds.
-func KnownGroups(a adminclient.Asker, cluster string) (names []string, err error) {
+func KnownGroups(a adminclient.Admin, cluster string) (names []string, err error) {
 	a.Client = &adminclient.Impatient{Caller: a.Client}
-	l := &collector{Asker: a, prev: &Snapshot{}, Snapshot: &Snapshot{At: a.Clock.Now()}}
+	l := &collector{Admin: a, prev: &Snapshot{}, Snapshot: &Snapshot{At: a.Clock.Now()}}
 	l.queryNameServers()
 	l.readDismissals()
 	l.listBrokers()

@@ -121,9 +121,9 @@ func fifoUnordered(_ *Snapshot, g *Group) *Finding {
 		return fifoConsumedConcurrently(g)
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("consumes the FIFO topic {1} out of order", g.unordered.topic),
+		Level: Warning, What: i18n.T("consumes the FIFO topic {1} out of order", g.unordered.topic),
 		Evidence: i18n.T("On {1}, the group has consumeMessageOrderly=false.", b.Name),
-		WayOut:   i18n.T("When it has no messages in flight or waiting for a retry, set updateSubGroup --keep -o true."),
+		Remedy:   i18n.T("When it has no messages in flight or waiting for a retry, set updateSubGroup --keep -o true."),
 		Command:  i18n.Command("updateSubGroup", "-c", b.Cluster, "-g", g.Name, "--keep", "-o", "true"),
 	}
 }
@@ -146,9 +146,9 @@ func fifoConsumedConcurrently(g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("consumes the FIFO topic {1} out of order", g.fifoTopic()), cause: "listener",
+		Level: Warning, What: i18n.T("consumes the FIFO topic {1} out of order", g.fifoTopic()), cause: "listener",
 		Evidence: i18n.T("The consumer {1} has a concurrent listener.", g.reported.concurrent),
-		WayOut:   i18n.T("Use an orderly listener, such as MessageListenerOrderly."), Command: i18n.Command("consumerStatus", "-g", g.Name),
+		Remedy:   i18n.T("Use an orderly listener, such as MessageListenerOrderly."), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 
@@ -173,9 +173,9 @@ func retriesStranded(s *Snapshot, g *Group) *Finding {
 		messages += g.Behind[mq].Lag
 	}
 	return &Finding{
-		Level: Wrong, ServerSide: true, What: i18n.T("{1} {1|retry is|retries are} not delivered, because the group is ordered", messages),
+		Level: Critical, ServerSide: true, What: i18n.T("{1} {1|retry is|retries are} not delivered, because the group is ordered", messages),
 		Evidence: i18n.T("An ordered group does not read {1} on {2}.", queues[0].Topic, queues[0].BrokerName),
-		WayOut:   i18n.T("Set updateSubGroup --keep -o false until they are consumed, or discard them with skipAccumulatedMessage."),
+		Remedy:   i18n.T("Set updateSubGroup --keep -o false until they are consumed, or discard them with skipAccumulatedMessage."),
 		Command:  i18n.Command("printMsg", "-t", queues[0].Topic),
 	}
 }
@@ -193,10 +193,10 @@ func retryTopicShared(s *Snapshot, g *Group) *Finding {
 		for _, other := range t.Readers {
 			if other.Group != g && owns(other.Group.Name, t.Name) {
 				return &Finding{
-					Level:    Watch,
+					Level:    Warning,
 					What:     i18n.T("shares a retry topic with {1}, so pulls, and pops of retries that name no group, can return the other group's messages", other.Group.Name),
 					Evidence: i18n.T("Both groups read {1}.", t.Name),
-					WayOut:   i18n.T("Set enableRetryTopicV2=true on all Brokers, or rename one of the groups."), Command: i18n.Command("consumerProgress", "-g", g.Name),
+					Remedy:   i18n.T("Set enableRetryTopicV2=true on all Brokers, or rename one of the groups."), Command: i18n.Command("consumerProgress", "-g", g.Name),
 				}
 			}
 		}

@@ -58,7 +58,7 @@ func TestAJavaConsumersStatusNamesTheCauseOfAStall(t *testing.T) {
 			p.diagnose(12 * time.Second)
 			require.Equal(t, c.want+" queue-stalled", p.diagnose(time.Second))
 			f := p.last.Findings[0]
-			require.Contains(t, i18n.English.Text(i18n.List{f.What, f.Evidence, f.WayOut}), c.says)
+			require.Contains(t, i18n.English.Text(i18n.List{f.What, f.Evidence, f.Remedy}), c.says)
 			require.Equal(t, c.skip, f.Group.Behind[protocol.MessageQueue{Topic: "billing", BrokerName: "a"}].BlockedByMessage())
 		})
 	}

@@ -61,14 +61,14 @@ func proxyDown(s *Snapshot, p Proxy) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, ID: "proxy-unavailable/" + p.Addr, Since: p.LastSeen, recurred: p.LastSeen, ServerSide: true, What: i18n.T("sends no heartbeats"),
+		Level: Warning, ID: "proxy-unavailable/" + p.Addr, Since: p.LastSeen, recurred: p.LastSeen, ServerSide: true, What: i18n.T("sends no heartbeats"),
 		Evidence: i18n.T("Its last heartbeat was at {1}. Proxies online: {2}.", p.LastSeen, s.onlineProxies()),
-		WayOut:   i18n.T("Start the Proxy, or check its log and the network. If it was decommissioned, dismiss this finding."),
+		Remedy:   i18n.T("Start the Proxy, or check its log and the network. If it was decommissioned, dismiss this finding."),
 	}
 	if p.Stopped {
 		f.What, f.grace = i18n.T("has shut down"), s.limits.Restart
 	} else if s.onlineProxies() == 0 {
-		f.Level = Wrong
+		f.Level = Critical
 	}
 	return f
 }

@@ -68,7 +68,7 @@ func sortedDistinct(all []rejection) []rejection {
 	})
 }
 
-// levelOf returns Fine for rejections that are too few or too brief to be a problem.
+// levelOf returns OK for rejections that are too few or too brief to be a problem.
 func (s *Snapshot) levelOf(r rejection) Level {
 	span, repeated := millis(r.FirstMs-r.LastMs), r.Seconds >= minRepeats
 	lasting := repeated && span >= s.limits.Restart
@@ -95,11 +95,11 @@ func (s *Snapshot) levelOf(r rejection) Level {
 	}
 	switch {
 	case warn && blocked && repeated && s.sustained(r) && span <= time.Duration(r.Seconds)*maxRetryPause:
-		return Wrong
+		return Critical
 	case warn:
-		return Watch
+		return Warning
 	}
-	return Fine
+	return OK
 }
 
 // effect says what is rejected.
@@ -189,14 +189,14 @@ func (r rejection) lacksHeartbeat() bool {
 func rejectionsFound(s *Snapshot) (found []*Finding) {
 	for _, r := range s.otherRejections() {
 		level := s.levelOf(r)
-		if level == Fine {
+		if level == OK {
 			continue
 		}
 		cause, remedy, command := r.explain()
 		f := &Finding{
 			Kind: "requests-rejected", Level: level, Subject: cmp.Or(r.Group, r.Topic, r.serverName()), Group: s.groups[r.Group], Topic: r.Topic,
 			detail: r.Kind + "/" + r.Cause, Since: s.ago(r.FirstMs), Page: "brokers",
-			What: r.effect(cause), Evidence: r.evidence(), WayOut: remedy, Command: command,
+			What: r.effect(cause), Evidence: r.evidence(), Remedy: remedy, Command: command,
 			anyGroup: r.anonymous() && r.Kind != diagnostics.RejectedRegistration,
 		}
 		switch r.Kind {
@@ -218,7 +218,7 @@ func rejectionsFound(s *Snapshot) (found []*Finding) {
 func (s *Snapshot) describeRejections() []i18n.Phrase {
 	counts := map[string]int64{}
 	for _, r := range s.otherRejections() {
-		if s.levelOf(r) == Fine {
+		if s.levelOf(r) == OK {
 			counts[r.serverName()+" "+cmp.Or(r.Request, r.Kind)+" "+r.Cause] += r.Count
 		}
 	}
@@ -239,7 +239,7 @@ func (s *Snapshot) rejectionsOf(kind string) []rejection {
 // pastRejections reports the rejections that were brief or have ended. It omits those that the doctor and the console cause.
 func pastRejections(s *Snapshot) (found []*Finding) {
 	all := where(s.rejectionsWithin(lookBack), func(r rejection) bool {
-		if s.levelOf(r) != Fine {
+		if s.levelOf(r) != OK {
 			return !s.recent(r)
 		}
 		return r.Kind != diagnostics.RejectedQuery && r.Group != adminclient.SeenGroup && (s.recent(r) || r.Seconds >= minRepeats)

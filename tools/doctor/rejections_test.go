@@ -21,19 +21,19 @@ func TestRejectionLevelsWithDefaultThresholds(t *testing.T) {
 		seconds, spanSeconds int64
 		want                 Level
 	}{
-		{"a port scan", diagnostics.RejectedConnection, diagnostics.CauseMalformed, 60, 100, Fine},
-		{"HTTP health checks", diagnostics.RejectedConnection, diagnostics.CauseHTTP, 600, 600, Watch},
-		{"TLS health checks without a certificate", diagnostics.RejectedConnection, diagnostics.CauseCertificate, 60, 600, Watch},
-		{"one mqadmin without TLS", diagnostics.RejectedConnection, diagnostics.CauseTLSRequired, 2, 1, Fine},
-		{"a producer without TLS", diagnostics.RejectedConnection, diagnostics.CauseTLSRequired, 12, 12, Wrong},
-		{"mistyped commands", diagnostics.RejectedRequest, diagnostics.CauseInvalid, 5, 40, Fine},
-		{"a failover", diagnostics.RejectedCommit, diagnostics.CauseUnavailable, 20, 20, Fine},
-		{"a slave in a failover", diagnostics.RejectedConnection, diagnostics.CausePeer, 20, 20, Fine},
-		{"a diverged slave", diagnostics.RejectedConnection, diagnostics.CausePeer, 61, 61, Watch},
-		{"a duplicate master", diagnostics.RejectedRegistration, diagnostics.CauseDuplicate, 12, 55, Wrong},
-		{"heartbeats", diagnostics.RejectedHeartbeat, diagnostics.CauseACL, 3, 60, Watch},
-		{"a client that cannot start", diagnostics.RejectedStartup, diagnostics.CausePermission, 1, 0, Watch},
-		{"a cause without a rule", diagnostics.RejectedTransaction, "new", 3, 10, Watch},
+		{"a port scan", diagnostics.RejectedConnection, diagnostics.CauseMalformed, 60, 100, OK},
+		{"HTTP health checks", diagnostics.RejectedConnection, diagnostics.CauseHTTP, 600, 600, Warning},
+		{"TLS health checks without a certificate", diagnostics.RejectedConnection, diagnostics.CauseCertificate, 60, 600, Warning},
+		{"one mqadmin without TLS", diagnostics.RejectedConnection, diagnostics.CauseTLSRequired, 2, 1, OK},
+		{"a producer without TLS", diagnostics.RejectedConnection, diagnostics.CauseTLSRequired, 12, 12, Critical},
+		{"mistyped commands", diagnostics.RejectedRequest, diagnostics.CauseInvalid, 5, 40, OK},
+		{"a failover", diagnostics.RejectedCommit, diagnostics.CauseUnavailable, 20, 20, OK},
+		{"a slave in a failover", diagnostics.RejectedConnection, diagnostics.CausePeer, 20, 20, OK},
+		{"a diverged slave", diagnostics.RejectedConnection, diagnostics.CausePeer, 61, 61, Warning},
+		{"a duplicate master", diagnostics.RejectedRegistration, diagnostics.CauseDuplicate, 12, 55, Critical},
+		{"heartbeats", diagnostics.RejectedHeartbeat, diagnostics.CauseACL, 3, 60, Warning},
+		{"a client that cannot start", diagnostics.RejectedStartup, diagnostics.CausePermission, 1, 0, Warning},
+		{"a cause without a rule", diagnostics.RejectedTransaction, "new", 3, 10, Warning},
 	} {
 		r := diagnostics.Rejection{Kind: c.kind, Cause: c.cause, Seconds: c.seconds, FirstMs: 1000 * c.spanSeconds}
 		require.Equal(t, c.want, s.levelOf(rejection{Rejection: r}), c.name)
@@ -54,11 +54,11 @@ func TestReasonWithoutARuleIsShown(t *testing.T) {
 func TestUnreachableAddressIsReportedUnlessClientsReachIt(t *testing.T) {
 	s := &Snapshot{}
 	b := &Broker{Holder: adminclient.Holder{Name: "a"}, report: &diagnostics.BrokerReport{Name: "a"}, reach: reachability{err: errors.New("refused")}}
-	require.Contains(t, i18n.English.Text(addressUnreachable(s, b).WayOut), "brokerIP1")
+	require.Contains(t, i18n.English.Text(addressUnreachable(s, b).Remedy), "brokerIP1")
 	b.Status = map[string]string{"putTps": "1.0 1.0 1.0"}
 	require.Nil(t, addressUnreachable(s, b))
 	b.report.Name = "b"
-	require.Equal(t, Wrong, addressUnreachable(s, b).Level)
+	require.Equal(t, Critical, addressUnreachable(s, b).Level)
 }
 
 func TestRejectionNamesItsSettingAndServer(t *testing.T) {

@@ -35,7 +35,7 @@ func (r *reviewer) readReplies() (storedMs map[string]int64, completeMs int64) {
 	storedMs = map[string]int64{}
 	for _, b := range r.AllServing() {
 		mq := protocol.MessageQueue{Topic: b.Cluster + message.ReplyTopicSuffix, BrokerName: b.Name}
-		first, end, err := r.asker.Span(b.Addr, mq, r.At.Add(-lookBack).UnixMilli(), 0)
+		first, end, err := r.admin.Span(b.Addr, mq, r.At.Add(-lookBack).UnixMilli(), 0)
 		replies, oldestMs := r.readNewest(mq, end, min(end-first, maxRequests), maxSampleBytes), r.At.UnixMilli()
 		for _, m := range replies {
 			id, _ := m.Property(message.PropCorrelationID)

@@ -96,9 +96,9 @@ func topicsDiffer(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("lacks {1} {1|topic|topics} of {2}", len(d.names), d.from),
+		Level: Warning, What: i18n.T("lacks {1} {1|topic|topics} of {2}", len(d.names), d.from),
 		Evidence: i18n.T("This replica group gets no messages of {1}. A Broker does not copy the cluster's topics, whether it is new or has lost its store.", d.names[0]),
-		WayOut:   i18n.T("Write a file with mqadmin resources export, review it, and run mqadmin resources apply. If the placement is intended, dismiss this finding."),
+		Remedy:   i18n.T("Write a file with mqadmin resources export, review it, and run mqadmin resources apply. If the placement is intended, dismiss this finding."),
 		Command:  i18n.Command("resources", "export", "-c", b.Cluster),
 	}
 }
@@ -109,9 +109,9 @@ func groupsDiffer(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Watch, What: i18n.T("has other settings for {1} {1|group|groups}", len(d.names)),
+		Level: Warning, What: i18n.T("has other settings for {1} {1|group|groups}", len(d.names)),
 		Evidence: i18n.T("Settings of {1}, from {2} to {3}: {4}.", d.names[0], d.from, b.Name, d.detail),
-		WayOut:   i18n.T("Write a file with mqadmin resources export, review it, and run mqadmin resources apply."),
+		Remedy:   i18n.T("Write a file with mqadmin resources export, review it, and run mqadmin resources apply."),
 		Command:  i18n.Command("resources", "export", "-c", b.Cluster),
 	}
 }

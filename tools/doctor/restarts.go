@@ -28,9 +28,9 @@ func storeLost(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Wrong, ServerSide: true, Since: s.At.Add(-b.registeredFor), recurred: boot,
+		Level: Critical, ServerSide: true, Since: s.At.Add(-b.registeredFor), recurred: boot,
 		What: i18n.T("restarted with an empty store"), Evidence: i18n.T("{1} started at {2}.", b.Addr, boot),
-		WayOut: i18n.T("Check that storePathRootDir is unchanged and on a persistent volume."),
+		Remedy: i18n.T("Check that storePathRootDir is unchanged and on a persistent volume."),
 	}
 	if hadMessages {
 		f.Evidence = join(f.Evidence, i18n.T("The messages that it had at {1} are lost.", time.UnixMilli(b.nonEmptyMs)))

@@ -113,10 +113,10 @@ func slaveRetentionDiffers(slave, master *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: slave.Addr, Level: Watch, What: i18n.T("a slave has other retention times than its master"),
+		detail: slave.Addr, Level: Warning, What: i18n.T("a slave has other retention times than its master"),
 		Evidence: i18n.T("{1} has {2}, but its master has {3}. The shorter times delete messages while their Broker is master.",
 			slave.Addr, slave.describeRetention(""), master.describeRetention("")),
-		WayOut: i18n.T("Give all replicas the same archiveReservedTime and archiveUnconsumedTime."),
+		Remedy: i18n.T("Give all replicas the same archiveReservedTime and archiveUnconsumedTime."),
 	}
 }
 
@@ -126,9 +126,9 @@ func promotionShortenedRetention(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.Addr, Level: Watch, What: i18n.T("keeps messages for a shorter time than its former master"),
+		detail: b.Addr, Level: Warning, What: i18n.T("keeps messages for a shorter time than its former master"),
 		Evidence: i18n.T("{1} has {2}, but its former master had {3}.", b.Addr, b.describeRetention(""), b.report.FormerArchiveTimes),
-		WayOut:   i18n.T("Raise the keys and restart the Broker before retention deletes messages. If the change is intended, a restart ends this warning."),
+		Remedy:   i18n.T("Raise the keys and restart the Broker before retention deletes messages. If the change is intended, a restart ends this warning."),
 	}
 }
 
@@ -151,9 +151,9 @@ func retentionDiffers(s *Snapshot, b *Broker) *Finding {
 	name := slices.Min(names)
 	other := keepsLonger(s.topics[name], b)
 	return &Finding{
-		Level: Watch, What: i18n.T("keeps {1} {1|topic|topics} for a shorter time than another master", len(names)),
+		Level: Warning, What: i18n.T("keeps {1} {1|topic|topics} for a shorter time than another master", len(names)),
 		Evidence: i18n.T("For {1}, {2} has {3}, but {4} has {5}.", name, b.Name, b.describeRetention(name), other.Name, other.describeRetention(name)),
-		WayOut:   i18n.T("Set the attributes on all masters with updateTopic -c --keep -a, and give all Brokers the same archive settings."),
+		Remedy:   i18n.T("Set the attributes on all masters with updateTopic -c --keep -a, and give all Brokers the same archive settings."),
 	}
 }
 
@@ -164,10 +164,10 @@ func archiveDeletionPending(_ *Snapshot, b *Broker) *Finding {
 	}
 	p := a.Pending
 	return &Finding{
-		Level: Watch, What: i18n.T("will delete {1} of archived messages at {2}", i18n.Bytes(p.Bytes), time.UnixMilli(p.AtMs)),
+		Level: Warning, What: i18n.T("will delete {1} of archived messages at {2}", i18n.Bytes(p.Bytes), time.UnixMilli(p.AtMs)),
 		Evidence: i18n.T("Messages of {1} up to {2} have expired, because their retention time was lowered or the clock has jumped.",
 			strings.Join(p.Topics, ", "), time.UnixMilli(p.NewestMs)),
-		WayOut: i18n.T("To keep them, raise reserve.time or archiveReservedTime, which are in hours, or correct the clock."),
+		Remedy: i18n.T("To keep them, raise reserve.time or archiveReservedTime, which are in hours, or correct the clock."),
 	}
 }
 
@@ -177,9 +177,9 @@ func archiveMoved(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.Addr, Level: Wrong, What: i18n.T("archives nothing, because the archive's location has changed"),
+		detail: b.Addr, Level: Critical, What: i18n.T("archives nothing, because the archive's location has changed"),
 		Evidence: i18n.T("{1} used {2}, and now has {3}. Last error: {4}", b.Addr, a.PreviousLocation, a.Location, a.Error),
-		WayOut:   i18n.T("Restore archiveUrl, objectStoreEndpoint, brokerClusterName and brokerName, or copy all objects to the new location."),
+		Remedy:   i18n.T("Restore archiveUrl, objectStoreEndpoint, brokerClusterName and brokerName, or copy all objects to the new location."),
 	}
 }
 
@@ -196,7 +196,7 @@ func archiveFillsDisk(_ *Snapshot, b *Broker) *Finding {
 		evidence = i18n.T("{1} {2}", evidence, i18n.T("The compacted topic {1} has {2}, and never expires.", largest, i18n.Bytes(sizes[largest])))
 	}
 	return &Finding{
-		detail: b.Addr, Level: Watch, What: i18n.T("the archive is filling the commit log's disk"), Evidence: evidence,
-		WayOut: i18n.T("Move the archive to another partition or to S3, add disk space, or lower reserve.time."),
+		detail: b.Addr, Level: Warning, What: i18n.T("the archive is filling the commit log's disk"), Evidence: evidence,
+		Remedy: i18n.T("Move the archive to another partition or to S3, add disk space, or lower reserve.time."),
 	}
 }

@@ -79,7 +79,7 @@ var defaultSettings = protocol.NewGroupConfig("")
 // reviewer fills in the inspection of its own copy of a snapshot.
 type reviewer struct {
 	*Snapshot
-	asker      adminclient.Asker
+	admin      adminclient.Admin
 	unexamined int // groups beyond the limits
 	unsampled  int // topics beyond the limits, or whose messages could not be read
 
@@ -87,9 +87,9 @@ type reviewer struct {
 }
 
 // Review examines a consumer group, a topic, or the whole cluster if name is empty.
-func (s *Snapshot) Review(a adminclient.Asker, name string) Review {
+func (s *Snapshot) Review(a adminclient.Admin, name string) Review {
 	a.Client, a.UnpackBytes = &adminclient.Impatient{Caller: a.Client}, 0
-	r := &reviewer{Snapshot: new(*s), asker: a}
+	r := &reviewer{Snapshot: new(*s), admin: a}
 	r.inspected = inspection{name: name, groups: map[*Group]*inspectedGroup{}, arrivals: map[string]arrivals{}, delayed: map[string]i18n.Phrase{}}
 	r.replies = sync.OnceValues(r.readReplies)
 	r.listProducers()
@@ -129,7 +129,7 @@ func (r *reviewer) listProducers() {
 	tables, errs := make([]*protocol.ProducerTable, len(serving)), make([]error, len(serving))
 	adminclient.Each(serving, func(i int, b *Broker) {
 		if errs[i] = b.Err; b.Err == nil {
-			tables[i], errs[i] = r.asker.ProducersAt(b.Addr)
+			tables[i], errs[i] = r.admin.ProducersAt(b.Addr)
 		}
 	})
 	if errors.Join(errs...) != nil {
@@ -167,13 +167,13 @@ func (r *reviewer) examineGroups() {
 			}
 		}
 	}
-	a := r.asker
+	a := r.admin
 	ctx, cancel := clockwork.WithTimeout(a.Ctx, a.Clock, a.Timeout)
 	defer cancel()
 	a.Ctx = ctx
 	adminclient.Each(slices.Collect(maps.Keys(examined)), func(_ int, g *Group) {
 		request := adminclient.Request(protocol.GetSubscriptionGroupConfig, protocol.GetGroupConfigHeader{Group: g.Name})
-		if cfg, err := adminclient.Decode[protocol.GroupConfig](r.asker.CallBroker(g.Via.Addr, request)); err == nil {
+		if cfg, err := adminclient.Decode[protocol.GroupConfig](r.admin.CallBroker(g.Via.Addr, request)); err == nil {
 			examined[g].settings = cfg
 		}
 		if g.reported.at.IsZero() {

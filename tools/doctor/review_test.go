@@ -19,9 +19,9 @@ import (
 
 // review returns the observations and notes about billing, each after its severity.
 func (p *fixture) review() (text string) {
-	review := p.last.Review(p.asker(), "billing")
+	review := p.last.Review(p.admin(), "billing")
 	for _, f := range slices.Concat(review.Observed, review.Noted) {
-		text += i18n.English.Text(i18n.List{f.Severity(), f.What, f.Evidence, f.WayOut}) + "\n"
+		text += i18n.English.Text(i18n.List{f.Severity(), f.What, f.Evidence, f.Remedy}) + "\n"
 	}
 	return text
 }
@@ -147,7 +147,7 @@ func TestAGoConsumersPullTimeIsNotItsListenerTime(t *testing.T) {
 		Body: []byte(`{"properties":{"PROP_THREADPOOL_CORE_SIZE":"-1"},"statusTable":{"billing":{"consumeRT":2006}}}`),
 	}}
 	p.diagnose(0)
-	require.NotContains(t, fmt.Sprint(p.last.Review(p.asker(), "billing").Delivery), "2006")
+	require.NotContains(t, fmt.Sprint(p.last.Review(p.admin(), "billing").Delivery), "2006")
 }
 
 func TestRetriesAreNotArrivals(t *testing.T) {
@@ -166,7 +166,7 @@ func TestTheBalanceNamesABrokerWhoseWaitingMessagesItOmits(t *testing.T) {
 	p.diagnose(0)
 	g := p.last.Group("billing")
 	g.Behind[protocol.MessageQueue{Topic: "billing", BrokerName: "b"}] = &Queue{Lag: 7}
-	require.Equal(t, []string{"b"}, ReadBalance(new(p.asker()), g).Missing)
+	require.Equal(t, []string{"b"}, ReadBalance(new(p.admin()), g).Missing)
 }
 
 func TestAListenerThatExceedsConsumeTimeoutIsToldToRaiseIt(t *testing.T) {
@@ -184,11 +184,11 @@ func TestRejectedHeartbeatsExplainAnUnknownGroup(t *testing.T) {
 	p.master.Status[diagnostics.Field] = `{"rejections":[{"kind":"heartbeat","cause":"acl","count":7}]}`
 	p.diagnose(0)
 	p.last.noRetryRoute = []diagnostics.Rejection{{Topic: "%RETRY%stock"}}
-	text := i18n.English.Text(p.last.Review(p.asker(), "stock").Observations[0])
+	text := i18n.English.Text(p.last.Review(p.admin(), "stock").Observations[0])
 	require.Contains(t, text, "heartbeats are rejected")
 	require.NotContains(t, text, "does not exist")
 	p.last.unread["orders"] = diagnostics.UnreadTopic{OldestMs: 150_000}
-	require.NotContains(t, i18n.English.Text(topicsUnread(p.last)[0].WayOut), "Start a consumer")
+	require.NotContains(t, i18n.English.Text(topicsUnread(p.last)[0].Remedy), "Start a consumer")
 }
 
 func TestATopicThatTheGroupHasLeftIsNotCritical(t *testing.T) {
@@ -236,8 +236,8 @@ func TestForcedDeletionIsNotBlamedOnFileReservedTime(t *testing.T) {
 	p.master.Status[diagnostics.Field] = `{"discards":[{"topic":"billing","group":"billing","cause":"retention","count":3}]}`
 	p.diagnose(0)
 	require.Equal(t, "wrong messages-discarded, watch disk-full", p.diagnose(time.Second))
-	require.Contains(t, i18n.English.Text(p.last.Findings[0].WayOut), "87 % full, above diskSpaceCleanForciblyRatio=85")
-	require.NotContains(t, i18n.English.Text(p.last.Findings[1].WayOut), "fileReservedTime")
+	require.Contains(t, i18n.English.Text(p.last.Findings[0].Remedy), "87 % full, above diskSpaceCleanForciblyRatio=85")
+	require.NotContains(t, i18n.English.Text(p.last.Findings[1].Remedy), "fileReservedTime")
 }
 
 func TestEveryBrokerWithTooFewReadQueuesIsNamed(t *testing.T) {
@@ -258,7 +258,7 @@ func TestARejectedStartExplainsAnUnknownGroup(t *testing.T) {
 	for range 2 { // before and after the finding is confirmed
 		p.diagnose(time.Second)
 		p.last.noRetryRoute = []diagnostics.Rejection{{Topic: "%RETRY%stock"}}
-		require.NotContains(t, fmt.Sprint(p.last.Review(p.asker(), "stock").Observations), "does not exist")
+		require.NotContains(t, fmt.Sprint(p.last.Review(p.admin(), "stock").Observations), "does not exist")
 	}
 	found, _ := p.last.About("stock")
 	require.Contains(t, i18n.English.Text(found[0].Evidence), "Request: CHECK_CLIENT_CONFIG.")
@@ -326,13 +326,13 @@ func TestAStallNamesWhatKeepsConsumersFromTheQueue(t *testing.T) {
 		topics:  map[string]*Topic{"orders": {Parts: make([]Part, 4)}},
 	}
 	for want, status := range map[string]map[string]adminclient.Setting{"^A SimpleConsumer.*in parallel": nil, "^The VIP.*Open the port": {"autoCommit": "true"}} {
-		g := &Group{Lag: 9, Behind: map[protocol.MessageQueue]*Queue{mq: {stall: &stall{cause: "not-pulled", level: Watch}}}}
+		g := &Group{Lag: 9, Behind: map[protocol.MessageQueue]*Queue{mq: {stall: &stall{cause: "not-pulled", level: Warning}}}}
 		g.reported.members = []*member{newMember("one", &adminclient.RunningInfo{Properties: status})}
 		g.Online = &protocol.ConsumerConnection{
 			ConsumeType: protocol.ConsumeActively, ConnectionSet: []protocol.Connection{{Language: protocol.LangJava}},
 			SubscriptionTable: map[string]protocol.SubscriptionData{"orders": {}},
 		}
 		f := queuesStalled(s, g)
-		require.Regexp(t, want, i18n.English.Text(i18n.List{f.Evidence, f.WayOut}))
+		require.Regexp(t, want, i18n.English.Text(i18n.List{f.Evidence, f.Remedy}))
 	}
 }

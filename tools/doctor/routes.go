@@ -58,8 +58,8 @@ func routeBehind(s *Snapshot, g *Group) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("{1} not yet replicated to {2}", g.Lag, s.RouteTo(g)), Evidence: g.lagEvidence(), Page: "routes",
-		WayOut: i18n.T("Check that the route is running, and the output of rocketd route status."), Command: i18n.Command("consumerProgress", "-g", g.Name),
+		Level: Critical, What: i18n.T("{1} not yet replicated to {2}", g.Lag, s.RouteTo(g)), Evidence: g.lagEvidence(), Page: "routes",
+		Remedy: i18n.T("Check that the route is running, and the output of rocketd route status."), Command: i18n.Command("consumerProgress", "-g", g.Name),
 	}
 }
 
@@ -70,8 +70,8 @@ func routeErrors(s *Snapshot) *Finding {
 	}
 	first := failing[0]
 	return &Finding{
-		Level: Wrong, Subject: s.Region, Page: "routes",
+		Level: Critical, Subject: s.Region, Page: "routes",
 		What:     i18n.T("inbound routes report errors for {1} {1|topic|topics}", len(failing)),
-		Evidence: i18n.T("{1} from {2}: {3}", first.Topic, first.From, first.Trouble), WayOut: i18n.T("Fix the cause; the route resumes automatically."),
+		Evidence: i18n.T("{1} from {2}: {3}", first.Topic, first.From, first.Trouble), Remedy: i18n.T("Fix the cause; the route resumes automatically."),
 	}
 }

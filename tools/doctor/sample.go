@@ -83,7 +83,7 @@ type arrivals struct {
 func (r *reviewer) queryArrivals(t *Topic) *arrivals {
 	sum := &arrivals{readable: map[protocol.MessageQueue]protocol.TopicOffset{}, open: map[protocol.MessageQueue]bool{}}
 	for _, p := range t.Parts {
-		stats, err := r.asker.TopicStatsAt(p.Broker.Addr, t.Name)
+		stats, err := r.admin.TopicStatsAt(p.Broker.Addr, t.Name)
 		if err != nil {
 			return nil
 		}
@@ -164,7 +164,7 @@ func (r *reviewer) findDelayed() {
 func (r *reviewer) delayedAt(b *Broker) map[string]i18n.Phrase {
 	lines, levels := map[string]i18n.Phrase{}, strings.Fields(b.Config["messageDelayLevel"])
 	read := func(mq protocol.MessageQueue, first, end int64, delay time.Duration, setting i18n.Phrase) {
-		_ = r.asker.Read(b.Addr, mq, max(first, end-delayedSampled), end, func(m *adminclient.Message) bool { // a sample may be incomplete
+		_ = r.admin.Read(b.Addr, mq, max(first, end-delayedSampled), end, func(m *adminclient.Message) bool { // a sample may be incomplete
 			topic, _ := m.Property(message.PropRealTopic)
 			timer, _ := m.Property(message.PropTimerOutMs)
 			_, isRecall := m.Property(message.PropTimerDelUniqKey)
@@ -178,7 +178,7 @@ func (r *reviewer) delayedAt(b *Broker) map[string]i18n.Phrase {
 			return true
 		})
 	}
-	if stats, err := r.asker.TopicStatsAt(b.Addr, message.ScheduleTopic); err == nil {
+	if stats, err := r.admin.TopicStatsAt(b.Addr, message.ScheduleTopic); err == nil {
 		for _, mq := range adminclient.SortQueues(stats.OffsetTable) {
 			if q := stats.OffsetTable[mq]; mq.QueueID >= 0 && int(mq.QueueID) < len(levels) {
 				if delay := diagnostics.DelayOfLevel(levels[mq.QueueID]); time.UnixMilli(q.LastUpdateTimestampMs).Add(delay).After(r.At) {
@@ -188,7 +188,7 @@ func (r *reviewer) delayedAt(b *Broker) map[string]i18n.Phrase {
 		}
 	}
 	timer := protocol.MessageQueue{Topic: message.TimerTopic, BrokerName: b.Name}
-	if first, end, err := r.asker.Span(b.Addr, timer, 0, 0); err == nil {
+	if first, end, err := r.admin.Span(b.Addr, timer, 0, 0); err == nil {
 		read(timer, first, end, 0, i18n.T("its delivery time"))
 	}
 	return lines
@@ -230,7 +230,7 @@ func (r *reviewer) countSince(mq protocol.MessageQueue, q protocol.TopicOffset, 
 	if q.LastUpdateTimestampMs < sinceMs {
 		return 0
 	}
-	offset, err := r.asker.AskOffset(r.serving[mq.BrokerName].Addr,
+	offset, err := r.admin.QueryOffset(r.serving[mq.BrokerName].Addr,
 		adminclient.Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: mq.Topic, QueueID: mq.QueueID, TimestampMs: sinceMs}))
 	if err != nil {
 		return -1
@@ -243,7 +243,7 @@ func (r *reviewer) readNewest(mq protocol.MessageQueue, end, n int64, maxBytes i
 	const growth = 4
 	for first, step, size := end-n, int64(2), 0; end > first && size*growth < maxBytes; step *= growth {
 		from := max(end-step, first)
-		err := r.asker.Read(r.serving[mq.BrokerName].Addr, mq, from, end, func(m *adminclient.Message) bool {
+		err := r.admin.Read(r.serving[mq.BrokerName].Addr, mq, from, end, func(m *adminclient.Message) bool {
 			all, size = append(all, &sampled{m, mq, sha256.Sum256(m.Body), len(m.Body) == 0, codecOf(m)}), size+int(m.StoreSize)
 			m.Body = nil
 			return true

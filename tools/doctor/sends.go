@@ -203,12 +203,12 @@ func sendsFailing(s *Snapshot) (found []*Finding) {
 	for _, r := range s.recentRejections(func(report *diagnostics.BrokerReport) []diagnostics.Rejection { return report.Sends }) {
 		cause, remedy, command := r.explain()
 		f := &Finding{
-			Level: Watch, Subject: cmp.Or(r.Topic, r.serverName()), Topic: r.Topic, detail: r.Cause, cause: r.variant(),
+			Level: Warning, Subject: cmp.Or(r.Topic, r.serverName()), Topic: r.Topic, detail: r.Cause, cause: r.variant(),
 			Since: s.ago(r.FirstMs), ServerSide: r.Cause != diagnostics.CauseInvalid,
-			What: i18n.T("sends fail: {1}", cause), Evidence: r.evidence(), WayOut: remedy, Command: command,
+			What: i18n.T("sends fail: {1}", cause), Evidence: r.evidence(), Remedy: remedy, Command: command,
 		}
 		if s.sustained(r) || r.Cause == diagnostics.CauseDiskFull {
-			f.Level = Wrong
+			f.Level = Critical
 		}
 		found = append(found, f)
 	}
@@ -229,10 +229,10 @@ func topicsMissing(s *Snapshot) (found []*Finding) {
 			continue
 		}
 		f := &Finding{
-			Level: Watch, Subject: r.Topic, Topic: r.Topic, Since: s.ago(r.FirstMs),
+			Level: Warning, Subject: r.Topic, Topic: r.Topic, Since: s.ago(r.FirstMs),
 			What:     i18n.T("clients use this topic, but it does not exist"),
 			Evidence: i18n.T("A NameServer has received {1} route queries for it since {2}. {3}", r.Count, s.ago(r.FirstMs), s.whyNotCreated()),
-			WayOut:   remedy, Command: i18n.Command("topicList"),
+			Remedy:   remedy, Command: i18n.Command("topicList"),
 		}
 		if len(found) < maxNamed { // each search reads all names
 			f.Evidence = join(f.Evidence, s.similarNames(r.Topic))
@@ -271,9 +271,9 @@ func topicsReadOnly(s *Snapshot) (found []*Finding) {
 		}
 		p := t.Parts[0]
 		f := &Finding{
-			Level: Wrong, Subject: t.Name, Topic: t.Name, ServerSide: true,
+			Level: Critical, Subject: t.Name, Topic: t.Name, ServerSide: true,
 			What: i18n.T("sends fail: {1}", i18n.T("the topic is not writable")), Evidence: i18n.T("On {1} the topic has perm={2}.", p.Broker.Name, p.Perm),
-			WayOut:  i18n.T("Make the topic writable. If it is read-only on purpose, dismiss this finding."),
+			Remedy:  i18n.T("Make the topic writable. If it is read-only on purpose, dismiss this finding."),
 			Command: i18n.Command("updateTopicPerm", "-c", p.Broker.Cluster, "-t", t.Name, "-p", "6"),
 		}
 		if p.Perm&protocol.PermWrite != 0 {

@@ -21,8 +21,8 @@ func nameServersDown(s *Snapshot) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("no NameServer responds: new clients cannot find a Broker"),
-		Evidence: i18n.T("Last error: {1}", s.NamesErr), WayOut: i18n.T("Start the NameServer, or correct namesrvAddr."),
+		Level: Critical, What: i18n.T("no NameServer responds: new clients cannot find a Broker"),
+		Evidence: i18n.T("Last error: {1}", s.NamesErr), Remedy: i18n.T("Start the NameServer, or correct namesrvAddr."),
 	}
 }
 
@@ -32,9 +32,9 @@ func nameServerDown(s *Snapshot, ns *NameServer) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, ID: "nameserver-down/" + ns.Addr, Since: ns.errSince,
+		Level: Warning, ID: "nameserver-down/" + ns.Addr, Since: ns.errSince,
 		What: i18n.T("does not respond: clients depend on the other NameServers"), Evidence: i18n.T("Last error: {1}", ns.Err),
-		WayOut: i18n.T("Start the NameServer. If it was decommissioned, remove it from namesrvAddr."),
+		Remedy: i18n.T("Start the NameServer. If it was decommissioned, remove it from namesrvAddr."),
 	}
 	if !ns.errSince.IsZero() {
 		f.grace = s.limits.Restart
@@ -58,11 +58,11 @@ func nameServerLacksBrokers(s *Snapshot, ns *NameServer) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, ID: "nameserver-incomplete/" + ns.Addr,
+		Level: Critical, ID: "nameserver-incomplete/" + ns.Addr,
 		Since: s.At.Add(-lasted), grace: s.limits.Restart,
 		What:     i18n.T("lacks {1} {1|Broker|Brokers}, which its clients cannot find", len(lacking)),
 		Evidence: i18n.T("Only other NameServers list {1}.", abbreviate(lacking)),
-		WayOut:   i18n.T("List all NameServers in each Broker's namesrvAddr."), Command: i18n.Command("clusterList"),
+		Remedy:   i18n.T("List all NameServers in each Broker's namesrvAddr."), Command: i18n.Command("clusterList"),
 	}
 }
 
@@ -71,8 +71,8 @@ func noBrokers(s *Snapshot) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("no Broker is registered"), Evidence: i18n.T("The NameServers' list of Brokers is empty."),
-		WayOut: i18n.T("Start a Broker whose namesrvAddr lists this NameServer."), Command: i18n.Command("clusterList"),
+		Level: Critical, What: i18n.T("no Broker is registered"), Evidence: i18n.T("The NameServers' list of Brokers is empty."),
+		Remedy: i18n.T("Start a Broker whose namesrvAddr lists this NameServer."), Command: i18n.Command("clusterList"),
 	}
 }
 
@@ -81,9 +81,9 @@ func brokerDown(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		detail: b.Addr, Since: b.ErrSince, Level: Wrong, What: i18n.T("does not respond: its topics and lag are unknown"),
+		detail: b.Addr, Since: b.ErrSince, Level: Critical, What: i18n.T("does not respond: its topics and lag are unknown"),
 		Evidence: i18n.T("{1}, since {2} or earlier: {3}.", b.Addr, b.ErrSince, b.Err),
-		WayOut:   i18n.T("Start the Broker, or check its broker.log and the network. If it was decommissioned, dismiss this finding."), Command: i18n.Command("brokerStatus", "-b", b.Addr),
+		Remedy:   i18n.T("Start the Broker, or check its broker.log and the network. If it was decommissioned, dismiss this finding."), Command: i18n.Command("brokerStatus", "-b", b.Addr),
 		brokerUnregistered: !b.Registered.Equal(s.At),
 	}
 	if s.restarting(b) {
@@ -92,16 +92,16 @@ func brokerDown(s *Snapshot, b *Broker) *Finding {
 	switch {
 	case adminclient.CodeOf(b.Err) >= 0:
 		f.cause = "rejects"
-		f.Level, f.What = Watch, i18n.T("rejects queries: its topics and lag are unknown")
-		f.WayOut = i18n.T("With access control, the console needs innerClientAuthenticationCredentials and consoleBrokers, and mqadmin conf/tools.yml.")
+		f.Level, f.What = Warning, i18n.T("rejects queries: its topics and lag are unknown")
+		f.Remedy = i18n.T("With access control, the console needs innerClientAuthenticationCredentials and consoleBrokers, and mqadmin conf/tools.yml.")
 	case s.serving[b.Name].Err == nil && b.ID == adminclient.MasterID && s.serving[b.Name].ID != adminclient.MasterID:
-		f.Level, f.What = Watch, i18n.T("the master does not respond")
+		f.Level, f.What = Warning, i18n.T("the master does not respond")
 	case s.serving[b.Name].Err == nil:
-		f.Level, f.What = Watch, i18n.T("a replica does not respond: messages have one replica fewer")
+		f.Level, f.What = Warning, i18n.T("a replica does not respond: messages have one replica fewer")
 	}
 	// A NameServer drops a Broker whose process has ended, so one that is still registered is probably running.
 	if b.Registered.Equal(s.At) && strings.HasPrefix(adminclient.ReasonOf(b.Err), "connect to ") {
-		f.cause, f.WayOut = "address", addressRemedy()
+		f.cause, f.Remedy = "address", addressRemedy()
 		f.Evidence = i18n.T("{1} The Broker is still registered, so its advertised address is probably wrong or blocked.", f.Evidence)
 	}
 	return f
@@ -112,8 +112,8 @@ func unregistered(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.Addr, Since: b.Registered, grace: s.limits.Restart, Level: Wrong, What: i18n.T("is running, but is not registered with any NameServer"),
-		Evidence: i18n.T("{1} was last registered at {2}.", b.Addr, b.Registered), WayOut: i18n.T("Check the Broker's namesrvAddr and its broker.log."),
+		detail: b.Addr, Since: b.Registered, grace: s.limits.Restart, Level: Critical, What: i18n.T("is running, but is not registered with any NameServer"),
+		Evidence: i18n.T("{1} was last registered at {2}.", b.Addr, b.Registered), Remedy: i18n.T("Check the Broker's namesrvAddr and its broker.log."),
 	}
 }
 
@@ -122,12 +122,12 @@ func noMaster(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Wrong, What: i18n.T("has no master and accepts no messages"), Evidence: i18n.T("Only the slave {1} responds.", b.Addr),
-		WayOut: i18n.T("Start the master. With automatic failover, an election needs more than half of the voters."), Command: i18n.Command("clusterList"),
+		Level: Critical, What: i18n.T("has no master and accepts no messages"), Evidence: i18n.T("Only the slave {1} responds.", b.Addr),
+		Remedy: i18n.T("Start the master. With automatic failover, an election needs more than half of the voters."), Command: i18n.Command("clusterList"),
 	}
 	if master := s.intendedMaster(b); master != nil {
 		f.Evidence = i18n.T("{1} Its commit log is empty, no master with its brokerName is known, and the master {2} has no slave.", f.Evidence, master.Name)
-		f.WayOut = i18n.T("The slave's brokerName probably differs from its master's: set the same name, and restart the slave. Otherwise start its master.")
+		f.Remedy = i18n.T("The slave's brokerName probably differs from its master's: set the same name, and restart the slave. Otherwise start its master.")
 	}
 	return f
 }
@@ -151,8 +151,8 @@ func readOnly(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, What: i18n.T("is read-only"), Evidence: i18n.T("The NameServers do not route producers to this Broker."),
-		WayOut: i18n.T("Enable writes again when the maintenance is finished."), Command: i18n.Command("addWritePerm", "-b", b.Name),
+		Level: Warning, What: i18n.T("is read-only"), Evidence: i18n.T("The NameServers do not route producers to this Broker."),
+		Remedy: i18n.T("Enable writes again when the maintenance is finished."), Command: i18n.Command("addWritePerm", "-b", b.Name),
 	}
 	if perm, err := strconv.Atoi(b.Config["brokerPermission"]); err == nil && int32(perm)&protocol.PermWrite == 0 {
 		f.Evidence, f.Command = i18n.T("The Broker has brokerPermission={1}.", perm), i18n.Command("updateBrokerConfig", "-b", b.Addr, "-k", "brokerPermission", "-v", "6")
@@ -165,7 +165,7 @@ func readOnly(s *Snapshot, b *Broker) *Finding {
 		f.Command = i18n.Command("drainBroker", "-b", b.Name, "--undo")
 	}
 	if topics != nil {
-		f.Level, f.WayOut = Wrong, i18n.T("Enable writes again: no other Broker accepts sends to {1}.", abbreviate(topics))
+		f.Level, f.Remedy = Critical, i18n.T("Enable writes again: no other Broker accepts sends to {1}.", abbreviate(topics))
 	}
 	return f
 }
@@ -203,12 +203,12 @@ func slaveMissing(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	f := &Finding{
-		Level: Watch, What: i18n.T("a slave is missing"), Evidence: i18n.T("Replicating slaves: {1} of {2}.", connected, wanted),
-		WayOut: i18n.T("Start the slave, and check that it can reach the master's haListenPort."), Command: i18n.Command("haStatus", "-b", b.Addr),
+		Level: Warning, What: i18n.T("a slave is missing"), Evidence: i18n.T("Replicating slaves: {1} of {2}.", connected, wanted),
+		Remedy: i18n.T("Start the slave, and check that it can reach the master's haListenPort."), Command: i18n.Command("haStatus", "-b", b.Addr),
 	}
 	if len(slaves) >= wanted && !slices.ContainsFunc(slaves, func(slave *Broker) bool { return slave.Err != nil }) {
 		f.cause = "running"
-		f.WayOut = i18n.T("The slave is running: see its broker.log. If it cannot connect, check the master's brokerIP2={1} and haListenPort={2}. If its store is from another replica group, move that store away.", b.Config["brokerIP2"], b.Config["haListenPort"])
+		f.Remedy = i18n.T("The slave is running: see its broker.log. If it cannot connect, check the master's brokerIP2={1} and haListenPort={2}. If its store is from another replica group, move that store away.", b.Config["brokerIP2"], b.Config["haListenPort"])
 	}
 	for _, slave := range slaves {
 		if slave.Err == nil && slave.report != nil && slave.report.ReplicationError != "" {
@@ -227,13 +227,13 @@ func slaveLacksMetadata(_ *Snapshot, b *Broker) *Finding {
 	for _, slave := range b.Slaves.HAConnectionInfo {
 		if !slave.InSync && slave.Diff < maxLag {
 			f := &Finding{
-				Level: Watch, What: i18n.T("a slave does not replicate topics, groups and offsets"),
+				Level: Warning, What: i18n.T("a slave does not replicate topics, groups and offsets"),
 				Evidence: i18n.T("The master reports {1} as out of sync, although it replicates the commit log.", slave.Addr),
-				WayOut:   i18n.T("See the slave's broker.log. Check its internal credentials, and that it can reach the master's listenPort."),
+				Remedy:   i18n.T("See the slave's broker.log. Check its internal credentials, and that it can reach the master's listenPort."),
 				Command:  i18n.Command("haStatus", "-b", b.Addr),
 			}
 			if a := b.Archive(); a != nil && a.Objects > 0 {
-				f.WayOut = i18n.T("{1} It also needs the objects in {2}: check its archiveUrl, or wait until it has copied them.", f.WayOut, a.Location)
+				f.Remedy = i18n.T("{1} It also needs the objects in {2}: check its archiveUrl, or wait until it has copied them.", f.Remedy, a.Location)
 			}
 			return f
 		}
@@ -251,9 +251,9 @@ func slaveBehind(s *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		detail: b.Addr, Level: Watch, What: i18n.T("a slave is {1} behind", i18n.Bytes(s.BytesBehind(b))),
+		detail: b.Addr, Level: Warning, What: i18n.T("a slave is {1} behind", i18n.Bytes(s.BytesBehind(b))),
 		Evidence: i18n.T("The commit log of {1} is that much shorter than the master's.", b.Addr),
-		WayOut:   i18n.T("Unless the slave is catching up, check its disk and the network."), Command: i18n.Command("haStatus", "-b", s.serving[b.Name].Addr),
+		Remedy:   i18n.T("Unless the slave is catching up, check its disk and the network."), Command: i18n.Command("haStatus", "-b", s.serving[b.Name].Addr),
 	}
 }
 
@@ -272,15 +272,15 @@ func slaveSlow(s *Snapshot, b *Broker) *Finding {
 			continue
 		}
 		f := &Finding{
-			detail: b.Addr, cause: "slow", Level: Watch, What: i18n.T("a slow slave delays sends"),
+			detail: b.Addr, cause: "slow", Level: Warning, What: i18n.T("a slow slave delays sends"),
 			Evidence: i18n.T("{1} acknowledges messages {2} ms later than the other replicas.", describeReplica(b.ID, b.Addr), slow.DelayMs),
-			WayOut:   i18n.T("Check the slave's disk, CPU and network."), Command: i18n.Command("haStatus", "-b", master.Addr),
+			Remedy:   i18n.T("Check the slave's disk, CPU and network."), Command: i18n.Command("haStatus", "-b", master.Addr),
 		}
 		if !conn.InSync {
 			f.What = i18n.T("a slow slave has left the SyncStateSet")
 		} else if keys := keysForEviction(master); keys != nil {
-			f.WayOut = i18n.T("{1} To keep sends from waiting for a slow slave, set {2} on all replicas, unless one runs Apache RocketMQ.",
-				f.WayOut, strings.Join(keys, ", "))
+			f.Remedy = i18n.T("{1} To keep sends from waiting for a slow slave, set {2} on all replicas, unless one runs Apache RocketMQ.",
+				f.Remedy, strings.Join(keys, ", "))
 		}
 		return f
 	}
@@ -311,13 +311,13 @@ func timerLate(s *Snapshot, b *Broker) *Finding {
 	if b.ID != adminclient.MasterID || late < min(s.limits.TimerDelay, firstCommit) || waiting == 0 {
 		return nil
 	}
-	level := Fine
+	level := OK
 	if late >= s.limits.TimerDelay {
-		level = Wrong
+		level = Critical
 	}
 	return &Finding{
 		Level: level, What: i18n.T("delivers scheduled messages {1} late", late), Evidence: i18n.T("Messages in the timer: {1}.", waiting),
-		WayOut: i18n.T("Check the Broker's disk and broker.log, and spread out messages that are due at the same time."), Page: "waiting",
+		Remedy: i18n.T("Check the Broker's disk and broker.log, and spread out messages that are due at the same time."), Page: "waiting",
 	}
 }
 
@@ -333,8 +333,8 @@ func producersGone(_ *Snapshot, b *Broker) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, What: i18n.T("{1} unresolved {1|transaction|transactions} with no producer to check", count),
+		Level: Critical, What: i18n.T("{1} unresolved {1|transaction|transactions} with no producer to check", count),
 		Evidence: i18n.T("No producer of {1} is connected.", groups[:min(len(groups), 5)]), Page: "waiting", Command: i18n.Command("producer", "-b", b.Addr),
-		WayOut: i18n.T("Start a producer soon: the Broker discards the half messages after fileReservedTime, or after an hour if they are many or large."),
+		Remedy: i18n.T("Start a producer soon: the Broker discards the half messages after fileReservedTime, or after an hour if they are many or large."),
 	}
 }

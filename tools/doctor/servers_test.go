@@ -49,7 +49,7 @@ func TestTheKeysThatKeepASlowSlaveInSyncAreNamed(t *testing.T) {
 		p.responses = map[int32]*protocol.Command{protocol.GetBrokerHAStatus: {Body: []byte(body)}}
 		p.diagnose(time.Minute)
 		require.Equal(t, "watch slave-behind", p.diagnose(time.Minute), config)
-		require.Regexp(t, want, i18n.English.Text(p.last.Findings[0].WayOut), config)
+		require.Regexp(t, want, i18n.English.Text(p.last.Findings[0].Remedy), config)
 	}
 }
 
@@ -59,6 +59,6 @@ func TestASlaveThatNeverHadAMasterMayHaveAnotherBrokerName(t *testing.T) {
 		p.slave.Name, p.slave.Status = "a-slave", map[string]string{"commitLogMaxOffset": end}
 		p.diagnose(0)
 		require.Equal(t, "wrong no-master", p.diagnose(time.Minute))
-		require.Contains(t, i18n.English.Text(p.last.Findings[0].WayOut), want)
+		require.Contains(t, i18n.English.Text(p.last.Findings[0].Remedy), want)
 	}
 }

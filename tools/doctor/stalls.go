@@ -47,7 +47,7 @@ type stall struct {
 
 // StandsStill reports whether the queue is stalled: consumers are connected and allowed to read it, but do not get past
 // an old message.
-func (q *Queue) StandsStill() bool { return q.stall != nil && q.stall.level == Wrong }
+func (q *Queue) StandsStill() bool { return q.stall != nil && q.stall.level == Critical }
 
 // BlockedByMessage reports whether the queue is stalled because of its next message, so that skipping it helps.
 func (q *Queue) BlockedByMessage() bool { return q.stall != nil && q.stall.messageIsCause }
@@ -84,8 +84,8 @@ func (s *Snapshot) explainStalls(g *Group) {
 		if q.stall == nil || q.stall.cause == ownOffsets {
 			continue
 		}
-		if q.stall.level = Watch; q.stall.severity == criticalNow || q.stall.severity == criticalAfterJob && still >= s.limits.Job {
-			q.stall.level = Wrong
+		if q.stall.level = Warning; q.stall.severity == criticalNow || q.stall.severity == criticalAfterJob && still >= s.limits.Job {
+			q.stall.level = Critical
 		}
 		if q.stall.cause == "retrying" {
 			retrying = append(retrying, q.stall)
@@ -219,7 +219,7 @@ func (s *Snapshot) unassigned(g *Group, mq protocol.MessageQueue, fresh bool) *s
 	}
 	for _, rule := range []func(*Snapshot, *Group) *Finding{sameClientID, subscriptionsDiffer, modelsDiffer} {
 		if f := rule(s, g); f != nil {
-			st.what, st.evidence, st.remedy = f.What, f.Evidence, f.WayOut
+			st.what, st.evidence, st.remedy = f.What, f.Evidence, f.Remedy
 			return st
 		}
 	}
@@ -249,7 +249,7 @@ func sameAllocation() i18n.Phrase {
 
 // queuesStalled reports the most severe cause among a group's queues.
 func queuesStalled(s *Snapshot, g *Group) *Finding {
-	stalled := slices.DeleteFunc(adminclient.SortQueues(g.Behind), func(mq protocol.MessageQueue) bool { return cmp.Or(g.Behind[mq].stall, &stall{}).level == Fine })
+	stalled := slices.DeleteFunc(adminclient.SortQueues(g.Behind), func(mq protocol.MessageQueue) bool { return cmp.Or(g.Behind[mq].stall, &stall{}).level == OK })
 	if len(stalled) == 0 {
 		return nil
 	}
@@ -263,7 +263,7 @@ func queuesStalled(s *Snapshot, g *Group) *Finding {
 	}
 	f := &Finding{
 		Level: q.stall.level, cause: i18n.English.Text(i18n.List{q.stall.what, q.stall.remedy}),
-		WayOut: q.stall.remedy, Command: i18n.Command("consumerStatus", "-g", g.Name, "-s"),
+		Remedy: q.stall.remedy, Command: i18n.Command("consumerStatus", "-g", g.Name, "-s"),
 		What:     i18n.T("lag of {1}: {2} {2|queue is|queues are} stalled: {3}", lag, len(stalled), q.stall.what),
 		Evidence: i18n.T("In {1}, queue {2}/{3}, the message at offset {4} has waited for {5}.", mq.Topic, mq.BrokerName, mq.QueueID, q.Next(), q.Oldest),
 	}
@@ -271,7 +271,7 @@ func queuesStalled(s *Snapshot, g *Group) *Finding {
 	if q.stall.cause == "slow" {
 		f.Evidence = join(f.Evidence, s.describeCapacity(g))
 	} else if why, found := s.whyNotRead(g, mq); found {
-		f.Evidence, f.WayOut, f.cause = join(why.cause, f.Evidence), why.advice, i18n.English.Text(why.advice)
+		f.Evidence, f.Remedy, f.cause = join(why.cause, f.Evidence), why.advice, i18n.English.Text(why.advice)
 	}
 	return g.namingLiteTopic(f)
 }

@@ -70,9 +70,9 @@ func (s *Snapshot) holdBlockage(g *Group) *blockage {
 			why = i18n.T("A consumer that was recently connected subscribes to that message, with {1}.", h.Awaits.Expression)
 		}
 	}
-	level := Watch
+	level := Warning
 	if millis(h.ForMs) >= s.limits.LagAge {
-		level = Wrong
+		level = Critical
 	}
 	return &blockage{
 		level: level, cause: "subscription-hold", what: i18n.T("subscription.hold holds {1} {1|queue|queues} for another consumer", m.held),
@@ -85,8 +85,8 @@ func (s *Snapshot) holdBlockage(g *Group) *blockage {
 // with different topics.
 func subscriptionsDiffer(_ *Snapshot, g *Group) *Finding {
 	f := &Finding{
-		Level: Wrong, What: i18n.T("consumers have inconsistent subscriptions, so messages are skipped"),
-		WayOut: i18n.T("Use the same subscriptions in all consumers, or a separate group for each subscription."), Command: i18n.Command("consumerConnection", "-g", g.Name),
+		Level: Critical, What: i18n.T("consumers have inconsistent subscriptions, so messages are skipped"),
+		Remedy: i18n.T("Use the same subscriptions in all consumers, or a separate group for each subscription."), Command: i18n.Command("consumerConnection", "-g", g.Name),
 	}
 	m, two := &g.mismatch, g.reported.differ
 	if m.broker == nil {
@@ -100,13 +100,13 @@ func subscriptionsDiffer(_ *Snapshot, g *Group) *Finding {
 	}
 	f.Evidence = i18n.T("In {1}, {2} subscribes to {3}, but {4} to {5}.", m.Topic, m.One.Client, m.One.Expression, m.Other.Client, m.Other.Expression)
 	if m.Holds {
-		f.Level, f.cause, f.What = Watch, "hold", i18n.T("consumers have different subscriptions; subscription.hold keeps their messages")
+		f.Level, f.cause, f.What = Warning, "hold", i18n.T("consumers have different subscriptions; subscription.hold keeps their messages")
 		return f
 	}
 	if m.skipped > 0 {
 		f.Evidence = i18n.T("{1} {2} {2|message was|messages were} skipped.", f.Evidence, m.skipped)
 	}
 	f.cause, f.Command = "skips", i18n.Command("updateSubGroup", "-c", m.broker.Cluster, "-g", g.Name, "--keep", "--attributes", "+subscription.hold=true")
-	f.WayOut = i18n.T("Use the same subscriptions in all consumers, or a separate group for each subscription. To lose nothing during a rolling deployment, set the group attribute subscription.hold.")
+	f.Remedy = i18n.T("Use the same subscriptions in all consumers, or a separate group for each subscription. To lose nothing during a rolling deployment, set the group attribute subscription.hold.")
 	return f
 }

@@ -87,7 +87,7 @@ func matchesNothing(s *Snapshot, g *Group) (rare *Finding) {
 	for _, u := range s.unmatched(g) {
 		hint, evident := tagMistake(u)
 		f := &Finding{
-			Level: Watch, detail: u.Topic, What: i18n.T("the subscription to {1} matches none of its recent messages", u.Topic), WayOut: hint,
+			Level: Warning, detail: u.Topic, What: i18n.T("the subscription to {1} matches none of its recent messages", u.Topic), Remedy: hint,
 			Evidence: i18n.T("{1} matches none of {2} sampled messages. Their tags: {3}.", strconv.Quote(u.Expression), u.Sampled, seenIn(u)),
 			Command:  i18n.Command("consumerConnection", "-g", g.Name),
 		}
@@ -99,7 +99,7 @@ func matchesNothing(s *Snapshot, g *Group) (rare *Finding) {
 			continue
 		}
 		if evident && !u.Delivered {
-			f.Level = Wrong
+			f.Level = Critical
 		}
 		return f
 	}
@@ -135,13 +135,13 @@ func topicsUnread(s *Snapshot) (found []*Finding) {
 		}
 		u := s.unread[name]
 		f := &Finding{
-			Level: Watch, Subject: name, Topic: name, What: i18n.T("receives messages, but no consumer group subscribes to it"),
+			Level: Warning, Subject: name, Topic: name, What: i18n.T("receives messages, but no consumer group subscribes to it"),
 			Evidence: i18n.T("Its oldest message is {1} old, and its newest {2}.", millis(u.OldestMs), millis(u.NewestMs)),
-			WayOut:   i18n.T("Start a consumer, or check the consumers' topic name, namespace and NameServer address. If nobody needs to read it, dismiss this finding."),
+			Remedy:   i18n.T("Start a consumer, or check the consumers' topic name, namespace and NameServer address. If nobody needs to read it, dismiss this finding."),
 			Command:  i18n.Command("topicStatus", "-t", name),
 		}
 		if len(s.rejectionsOf(diagnostics.RejectedHeartbeat)) > 0 {
-			f.cause, f.WayOut = "heartbeats", i18n.T("The heartbeats of a client are rejected, so its consumer may be running without being registered. Fix that first.")
+			f.cause, f.Remedy = "heartbeats", i18n.T("The heartbeats of a client are rejected, so its consumer may be running without being registered. Fix that first.")
 		}
 		if i := slices.IndexFunc(s.noRoute, func(r rejection) bool { return s.topics[r.Topic] == nil && nearMiss(r.Topic, name) }); i >= 0 {
 			f.Evidence = i18n.T("{1} Clients request the similar topic {2}, which does not exist.", f.Evidence, s.noRoute[i].Topic)
@@ -163,7 +163,7 @@ func wrongTopic(s *Snapshot, g *Group) *Finding {
 		if message.IsRetryTopic(name) || strings.HasPrefix(name, message.LMQPrefix) {
 			continue
 		}
-		f := &Finding{Level: Watch, detail: name, WayOut: findTopic(), Command: i18n.Command("consumerConnection", "-g", g.Name)}
+		f := &Finding{Level: Warning, detail: name, Remedy: findTopic(), Command: i18n.Command("consumerConnection", "-g", g.Name)}
 		var similar string
 		for other := range s.unread {
 			if nearMiss(name, other) {
@@ -177,7 +177,7 @@ func wrongTopic(s *Snapshot, g *Group) *Finding {
 			if similar == "" || g.reading(name).end > 0 {
 				continue
 			}
-			f.What, f.WayOut = i18n.T("subscribes to {1}, which has no messages", name), i18n.T("Use the same topic name and namespace in producers and consumers.")
+			f.What, f.Remedy = i18n.T("subscribes to {1}, which has no messages", name), i18n.T("Use the same topic name and namespace in producers and consumers.")
 			return f
 		}
 		if f.What = i18n.T("subscribes to {1}, which does not exist", name); similar == "" {

@@ -81,11 +81,11 @@ func transactionsUndecided(s *Snapshot, t diagnostics.Transactions) *Finding {
 	}
 	cause, what, remedy := explainChecks(t)
 	f := &Finding{
-		Level: Watch, cause: cause, Page: "waiting",
-		Since: s.ago(t.FirstMs), What: i18n.T("transactional messages are not committed: {1}", what), Evidence: s.describeTransactions(t), WayOut: remedy,
+		Level: Warning, cause: cause, Page: "waiting",
+		Since: s.ago(t.FirstMs), What: i18n.T("transactional messages are not committed: {1}", what), Evidence: s.describeTransactions(t), Remedy: remedy,
 	}
 	if !s.staysUndecided(t) {
-		f.Level, f.What = Fine, what
+		f.Level, f.What = OK, what
 		f.noteIf(t.Decided() > 0 || t.Undecided() < minFailures)
 	}
 	return f
@@ -103,8 +103,8 @@ func transactionsContradicted(_ *Snapshot, a Discards) *Finding {
 		return nil
 	}
 	return &Finding{
-		Level: Wrong, Since: a.First, recurred: a.Last, What: what, Evidence: a.lastSeen(),
-		WayOut: i18n.T("Compare these messages with your data. A check must return UNKNOWN while the local transaction runs, and then its outcome."),
+		Level: Critical, Since: a.First, recurred: a.Last, What: what, Evidence: a.lastSeen(),
+		Remedy: i18n.T("Compare these messages with your data. A check must return UNKNOWN while the local transaction runs, and then its outcome."),
 	}
 }
 
@@ -137,7 +137,7 @@ func (r *reviewer) countHalfMessages() {
 	r.inspected.halfMessages = map[string]int{}
 	for _, t := range idle[:min(len(idle), maxTopics)] {
 		for _, p := range where(t.Parts, func(p Part) bool { return len(p.Broker.Undecided) > 0 }) {
-			undecided, _, _ := r.asker.UndecidedIn(p.Broker.Holder, t.Name) // the snapshot reports a failure of this query
+			undecided, _, _ := r.admin.UndecidedIn(p.Broker.Holder, t.Name) // the snapshot reports a failure of this query
 			for _, u := range undecided {
 				r.inspected.halfMessages[t.Name] += u.Count
 			}

@@ -48,16 +48,16 @@ func (t *Tracer) membersOf(g *doctor.Group, query bool) []member {
 	if all = slices.Compact(all); !query {
 		return all
 	}
-	began := t.Asker.Clock.Now()
+	began := t.Admin.Clock.Now()
 	adminclient.Each(first(maxMembers, all), func(i int, m member) {
-		a := t.Asker
+		a := t.Admin
 		if a.Timeout = maxMemberTime - t.memberTime - a.Clock.Since(began); a.Timeout > 0 {
 			if info, err := a.RunningAt(g.Via.Addr, g.Name, m.id, false); err == nil && len(info.SubscriptionSet) > 0 {
 				all[i].info = info
 			}
 		}
 	})
-	t.members[g.Name], t.memberTime = all, t.memberTime+t.Asker.Clock.Since(began)
+	t.members[g.Name], t.memberTime = all, t.memberTime+t.Admin.Clock.Since(began)
 	return all
 }
 
@@ -114,7 +114,7 @@ func (c *consumers) reasons() []i18n.Phrase {
 
 // rejection describes a record that no member wants.
 func (c *consumers) rejection(m *adminclient.Message) Outcome {
-	o := outcome(Filtered, doctor.Watch, i18n.T("Filtered out: it does not match the group's subscription"), c.reasons()...)
+	o := outcome(Filtered, doctor.Warning, i18n.T("Filtered out: it does not match the group's subscription"), c.reasons()...)
 	if !c.subscribed {
 		o.State, o.Summary = NotSubscribed, i18n.T("Not consumed: the group does not subscribe to {1}", m.Topic)
 	}
@@ -124,7 +124,7 @@ func (c *consumers) rejection(m *adminclient.Message) Outcome {
 
 // broadcast describes a record for a broadcasting group, whose offsets only the members know.
 func (c *consumers) broadcast(m *adminclient.Message) Outcome {
-	o := outcome(Unknown, doctor.Fine, i18n.T("Unknown: in broadcasting mode each consumer stores its own offset, and failed messages are not retried"))
+	o := outcome(Unknown, doctor.OK, i18n.T("Unknown: in broadcasting mode each consumer stores its own offset, and failed messages are not retried"))
 	for _, one := range first(maxDetails, c.members) {
 		switch held, ok := cmp.Or(one.info, &adminclient.RunningInfo{}).MQTable[QueueOf(m)]; {
 		case ok && held.CommitOffset > m.QueueOffset:

@@ -160,7 +160,7 @@ func TestDoctorNamesSettingsWithoutEffect(t *testing.T) {
 
 func (s *shop) notes() string {
 	var lines i18n.List
-	for _, line := range doctor.Look(s.Asker, nil).Review(s.Asker, "").Remarks {
+	for _, line := range doctor.Look(s.Admin, nil).Review(s.Admin, "").Remarks {
 		lines = append(lines, line)
 	}
 	return i18n.English.Text(lines)

@@ -22,22 +22,22 @@ import (
 	"rocketd/tools/i18n"
 )
 
-// Question names a message by ID or key. With both, a message matches either.
-type Question struct {
+// Query names a message by ID or key. With both, a message matches either.
+type Query struct {
 	ID, Key string
 	Topic   string // empty: search all topics
 	Group   string // empty: answer for every group of the message's topic
 }
 
-// Answer has the traces of the matching messages, oldest first, or else Missing.
-type Answer struct {
+// Result has the traces of the matching messages, oldest first, or else Missing.
+type Result struct {
 	Traces  []Trace
 	Missing *Outcome
 	Notes   []i18n.Phrase // the limits that the search has reached
 }
 
 // Find searches for messages and traces them.
-func (t *Tracer) Find(q Question) (a Answer) {
+func (t *Tracer) Find(q Query) (a Result) {
 	q.ID = strings.TrimSpace(q.ID)
 	found, searched, notes := t.search(q)
 	if upper := q; len(found) == 0 && strings.ToUpper(q.ID) != q.ID { // not at first: the Go client's IDs have lowercase digits
@@ -75,7 +75,7 @@ func (t *Tracer) Find(q Question) (a Answer) {
 
 // ByOffsetID returns the record with an offset message ID, or nil. The address in the ID only selects one of the known
 // Brokers. broker and topic may be empty.
-func ByOffsetID(a *adminclient.Asker, cluster *doctor.Snapshot, broker, topic, id string) (*adminclient.Message, error) {
+func ByOffsetID(a *adminclient.Admin, cluster *doctor.Snapshot, broker, topic, id string) (*adminclient.Message, error) {
 	offset, named, ok := parseOffsetID(cluster, id)
 	broker = cmp.Or(broker, named)
 	for _, b := range cluster.AllServing() {
@@ -107,16 +107,16 @@ func (t *Tracer) mayRead(topic string) bool {
 }
 
 // search returns the matching records, oldest first, and the number of topics that it has searched.
-func (t *Tracer) search(q Question) (found []*adminclient.Message, searched int, notes []i18n.Phrase) {
-	m, err := ByOffsetID(&t.Asker, t.Cluster, "", "", q.ID)
+func (t *Tracer) search(q Query) (found []*adminclient.Message, searched int, notes []i18n.Phrase) {
+	m, err := ByOffsetID(&t.Admin, t.Cluster, "", "", q.ID)
 	if _, broker, _ := parseOffsetID(t.Cluster, q.ID); !t.failed(broker, err) && m != nil && t.mayRead(RealTopic(m)) {
 		return []*adminclient.Message{m}, 1, nil
 	}
 	topics, named := t.topicsToSearch(q)
-	began, results := t.Asker.Clock.Now(), make([][]*adminclient.Message, len(topics))
+	began, results := t.Admin.Clock.Now(), make([][]*adminclient.Message, len(topics))
 	var left, capped atomic.Int64
 	adminclient.Each(topics, func(i int, topic string) {
-		if !t.mayRead(topic) || i >= named && t.SearchTime > 0 && t.Asker.Clock.Since(began) > t.SearchTime {
+		if !t.mayRead(topic) || i >= named && t.SearchTime > 0 && t.Admin.Clock.Since(began) > t.SearchTime {
 			left.Add(1)
 			return
 		}
@@ -146,7 +146,7 @@ func (t *Tracer) search(q Question) (found []*adminclient.Message, searched int,
 
 // topicsToSearch lists the topics that can hold the message. The first named ones follow from the question; the rest
 // are topics that the group does not read.
-func (t *Tracer) topicsToSearch(q Question) (topics []string, named int) {
+func (t *Tracer) topicsToSearch(q Query) (topics []string, named int) {
 	listed := map[string]bool{}
 	add := func(names ...string) {
 		for _, name := range names {
@@ -176,8 +176,8 @@ func (t *Tracer) topicsToSearch(q Question) (topics []string, named int) {
 }
 
 // missing explains a search without a result. elsewhere are matching records of other topics than the question's.
-func (t *Tracer) missing(q Question, searched int, elsewhere []*adminclient.Message) Outcome {
-	o := outcome(NotFound, doctor.Watch, i18n.T("No message was found in {1} {1|topic|topics}.", searched))
+func (t *Tracer) missing(q Query, searched int, elsewhere []*adminclient.Message) Outcome {
+	o := outcome(NotFound, doctor.Warning, i18n.T("No message was found in {1} {1|topic|topics}.", searched))
 	o.Findings = t.findings(cmp.Or(q.Topic, q.Group))
 	if len(elsewhere) > 0 {
 		o.add(i18n.T("The topic {1} has a matching message.", RealTopic(elsewhere[0])))
@@ -191,21 +191,21 @@ func (t *Tracer) missing(q Question, searched int, elsewhere []*adminclient.Mess
 	var sends, discards, horizons []i18n.Phrase
 	reporters := map[string]string{}
 	sent, hasTime := sendTime(q.ID, t.Cluster.At)
-	covered := hasTime && !sent.After(t.Asker.Clock.Now()) && q.Topic == "" && len(serving) > 0 // every master's store covers that time
+	covered := hasTime && !sent.After(t.Admin.Clock.Now()) && q.Topic == "" && len(serving) > 0 // every master's store covers that time
 	for _, one := range serving {
 		b := t.brokers[one.Name]()
 		switch {
 		case b.err != nil:
-			o.doubt(i18n.T("{1} could not be searched, and may have the message: {2}", b.Name, b.err))
+			o.addCaveat(i18n.T("{1} could not be searched, and may have the message: {2}", b.Name, b.err))
 			continue
 		case isOffsetID && named == b.Name && offset < number(b.status["commitLogMinOffset"]):
 			if b.hasArchive() && t.incomplete.Load() {
-				o.doubt(i18n.T("The archive of {1} may have the message, but a query has failed.", b.Name))
+				o.addCaveat(i18n.T("The archive of {1} may have the message, but a query has failed.", b.Name))
 				break
 			}
-			return outcome(Expired, doctor.Wrong, i18n.T("Expired: {1} has deleted the part of its commit log that this ID points to", b.Name), b.horizon())
+			return outcome(Expired, doctor.Critical, i18n.T("Expired: {1} has deleted the part of its commit log that this ID points to", b.Name), b.horizon())
 		case b.config["messageIndexEnable"] == "false":
-			o.doubt(i18n.T("{1} has messageIndexEnable=false, so it finds a message only by its offset message ID.", b.Name))
+			o.addCaveat(i18n.T("{1} has messageIndexEnable=false, so it finds a message only by its offset message ID.", b.Name))
 		case b.report == nil:
 			sends = append(sends, i18n.T("{1} is a Java Broker, which does not record rejected sends.", b.Name))
 		}
@@ -231,7 +231,7 @@ func (t *Tracer) missing(q Question, searched int, elsewhere []*adminclient.Mess
 		sends = append(b.rejectedSends(q.Topic, reporters), sends...)
 	}
 	if t.incomplete.Load() && !o.Uncertain {
-		o.doubt(i18n.T("Some queries have failed, so the message may exist."))
+		o.addCaveat(i18n.T("Some queries have failed, so the message may exist."))
 	}
 	o.add(slices.Concat(first(maxDetails, sends), first(maxDetails, discards), first(maxDetails, horizons))...)
 	topics, _ := t.topicsToSearch(q)
@@ -277,7 +277,7 @@ func (s *brokerState) storeStart() time.Time {
 
 // expiries names the topics whose expire.after.seconds may hide a message that was sent at a time, which is zero if unknown.
 func (t *Tracer) expiries(topics []string, sent time.Time) (lines []i18n.Phrase) {
-	age := t.Asker.Clock.Since(sent) // negative if the producer has another time zone
+	age := t.Admin.Clock.Since(sent) // negative if the producer has another time zone
 	for _, name := range topics {
 		if after := t.Cluster.Topic(name).ExpireAfter; after > 0 && (age < 0 || age >= after) && t.mayRead(name) {
 			lines = append(lines, i18n.T("Messages of {1} expire after {2} (expire.after.seconds), and are then no longer found.", name, after))

@@ -19,18 +19,18 @@ import (
 func (g *groupTrace) litePosition(m *adminclient.Message) position {
 	name := property(m, message.PropLiteTopic)
 	request := adminclient.Request(protocol.GetLiteGroupInfo, protocol.LiteGroupInfoHeader{Group: g.name, LiteTopic: name})
-	info, err := adminclient.Decode[protocol.LiteGroupInfo](g.Asker.CallBroker(m.Holder.Addr, request))
+	info, err := adminclient.Decode[protocol.LiteGroupInfo](g.Admin.CallBroker(m.Holder.Addr, request))
 	if err != nil {
 		return position{err: err, isLite: adminclient.CodeOf(err) != protocol.InvalidParameter}
 	}
 	queues, offsets := strings.Split(property(m, message.PropInnerMultiDispatch), ","), strings.Split(property(m, message.PropInnerMultiOffset), ",")
 	at := slices.Index(queues, message.LMQPrefix+"$"+info.ParentTopic+"$"+name)
 	if at < 0 || at >= len(offsets) {
-		return position{isLite: true, lite: new(outcome(NotSubscribed, doctor.Watch, i18n.T("Not consumed: the group reads only the lite topics of {1}", info.ParentTopic)))}
+		return position{isLite: true, lite: new(outcome(NotSubscribed, doctor.Warning, i18n.T("Not consumed: the group reads only the lite topics of {1}", info.ParentTopic)))}
 	}
 	p := position{isLite: true, liteOffset: number(offsets[at])}
 	request = adminclient.Request(protocol.GetLiteTopicInfo, protocol.LiteTopicInfoHeader{ParentTopic: m.Topic, LiteTopic: name})
-	topic, err := adminclient.Decode[protocol.LiteTopicInfo](g.Asker.CallBroker(m.Holder.Addr, request))
+	topic, err := adminclient.Decode[protocol.LiteTopicInfo](g.Admin.CallBroker(m.Holder.Addr, request))
 	if p.err = err; err != nil {
 		return p
 	}
@@ -39,10 +39,10 @@ func (g *groupTrace) litePosition(m *adminclient.Message) position {
 	}
 	switch {
 	case info.Lag < 0 || p.liteOffset < topic.Offsets.MinOffset:
-		p.lite = new(outcome(Expired, doctor.Watch, i18n.T("Expired: the lite topic {1} was deleted with its offsets", name)))
-		p.lite.doubt(i18n.T("The group may have consumed it before."))
+		p.lite = new(outcome(Expired, doctor.Warning, i18n.T("Expired: the lite topic {1} was deleted with its offsets", name)))
+		p.lite.addCaveat(i18n.T("The group may have consumed it before."))
 	case p.next <= p.liteOffset && !slices.ContainsFunc(topic.Subscribers, func(s protocol.LiteSubscriber) bool { return s.Group == g.name }):
-		p.lite = new(outcome(NotSubscribed, doctor.Watch, i18n.T("Not consumed: no consumer of the group subscribes to the lite topic {1}", name)))
+		p.lite = new(outcome(NotSubscribed, doctor.Warning, i18n.T("Not consumed: no consumer of the group subscribes to the lite topic {1}", name)))
 	}
 	return p
 }

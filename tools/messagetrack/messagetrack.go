@@ -91,15 +91,15 @@ func outcome(state string, level doctor.Level, summary i18n.Phrase, details ...i
 
 func (o *Outcome) add(details ...i18n.Phrase) { o.Details = append(o.Details, details...) }
 
-// doubt adds reasons why the state may be another one.
-func (o *Outcome) doubt(reasons ...i18n.Phrase) {
+// addCaveat adds reasons why the state may be another one.
+func (o *Outcome) addCaveat(reasons ...i18n.Phrase) {
 	o.Uncertain = o.Uncertain || len(reasons) > 0
 	o.add(reasons...)
 }
 
 // Deps holds the dependencies of a Tracer.
 type Deps struct {
-	Asker   adminclient.Asker
+	Admin   adminclient.Admin
 	Cluster *doctor.Snapshot
 	// Allowed reports whether the user has a permission. If it is nil, only the Brokers check permissions.
 	Allowed func(protocol.Need) bool
@@ -125,7 +125,7 @@ type Tracer struct {
 
 // New returns a Tracer.
 func New(d Deps) *Tracer {
-	d.Asker.UnpackBytes = 0
+	d.Admin.UnpackBytes = 0
 	t := &Tracer{Deps: d, brokers: map[string]func() *brokerState{}, members: map[string][]member{}}
 	for _, b := range d.Cluster.AllServing() {
 		t.brokers[b.Name] = sync.OnceValue(func() *brokerState { return t.queryBroker(b) })
@@ -155,10 +155,10 @@ func (t *Tracer) queryBroker(b *doctor.Broker) *brokerState {
 	s := &brokerState{Broker: b}
 	req := adminclient.Request(protocol.GetBrokerRuntimeInfo, protocol.Empty{})
 	req.SetField(diagnostics.Field, "true")
-	info, err := adminclient.Decode[protocol.KVTable](t.Asker.CallBroker(b.Addr, req))
+	info, err := adminclient.Decode[protocol.KVTable](t.Admin.CallBroker(b.Addr, req))
 	if err == nil {
 		s.status = info.Table
-		s.config, err = t.Asker.ConfigAt(b.Addr, protocol.GetBrokerConfig)
+		s.config, err = t.Admin.ConfigAt(b.Addr, protocol.GetBrokerConfig)
 	}
 	if text, ok := s.status[diagnostics.Field]; ok && err == nil {
 		s.report = new(diagnostics.BrokerReport)
@@ -178,7 +178,7 @@ func (s *brokerState) discards() []diagnostics.Discarded {
 
 // discarded describes a recorded discard of any cause.
 func discarded(d diagnostics.Discarded) Outcome {
-	o := outcome(Discarded, doctor.Wrong, i18n.T("Not consumed: skipped or discarded ({1})", d.Cause))
+	o := outcome(Discarded, doctor.Critical, i18n.T("Not consumed: skipped or discarded ({1})", d.Cause))
 	if o.Cause, o.Client = d.Cause, d.Client; d.Remark != "" {
 		o.add(i18n.T("The Broker's latest record for this cause: {1}", d.Remark))
 	}
@@ -199,12 +199,12 @@ func (t *Tracer) recordsWithBodies(topic, kind, key string, home ...adminclient.
 	query := adminclient.Query{Topic: topic, Key: key, Kind: kind, Most: maxCopies, ToMs: math.MaxInt64}
 	complete = true
 	for _, p := range t.Cluster.Parts(topic) {
-		found, err := t.Asker.QueryAt(p.Broker.Holder, query)
+		found, err := t.Admin.QueryAt(p.Broker.Holder, query)
 		all, complete = append(all, found...), !t.failed(p.Broker.Name, err) && complete
 	}
 	for _, at := range home {
 		if !slices.ContainsFunc(t.Cluster.Parts(topic), func(p doctor.Part) bool { return p.Broker.Name == at.Name }) {
-			found, _ := t.Asker.QueryAt(at, query) // the topic probably does not exist
+			found, _ := t.Admin.QueryAt(at, query) // the topic probably does not exist
 			all = append(all, found...)
 		}
 	}

@@ -38,10 +38,10 @@ func (t *Tracer) pendingOutcome(h *history) Outcome {
 	var o Outcome
 	switch {
 	case slices.ContainsFunc(held, func(m *adminclient.Message) bool { return isRecall(m) && SlotMs(m) == SlotMs(last) }):
-		return outcome(Recalled, doctor.Watch, i18n.T("Recalled before its delivery time"))
+		return outcome(Recalled, doctor.Warning, i18n.T("Recalled before its delivery time"))
 	case last.Topic == message.TransCheckMaxTimeTopic:
 		checks := number(property(last, message.PropTransactionChecks))
-		o = outcome(Discarded, doctor.Wrong, i18n.T("Discarded: its transaction was neither committed nor rolled back after {1} {1|check|checks}", checks),
+		o = outcome(Discarded, doctor.Critical, i18n.T("Discarded: its transaction was neither committed nor rolled back after {1} {1|check|checks}", checks),
 			i18n.T("The limits are transactionCheckMax={1} and fileReservedTime={2}. Check the transaction listener of the producer group {3}.",
 				b.config["transactionCheckMax"], b.config["fileReservedTime"], property(last, message.PropProducerGroup)))
 		if recorded >= 0 {
@@ -55,12 +55,12 @@ func (t *Tracer) pendingOutcome(h *history) Outcome {
 		o = t.transactionOutcome(last)
 	default:
 		o = t.scheduledOutcome(last, Scheduled, i18n.T("Not delivered yet: it is a delayed or scheduled message"))
-		unsearched = unsearched && o.DueMs <= t.Asker.Clock.Now().UnixMilli()
+		unsearched = unsearched && o.DueMs <= t.Admin.Clock.Now().UnixMilli()
 	}
 	if t.Cluster.Topic(h.topic) == nil {
-		o.doubt(i18n.T("No reachable Broker has the topic {1}.", h.topic))
+		o.addCaveat(i18n.T("No reachable Broker has the topic {1}.", h.topic))
 	} else if unsearched {
-		o.doubt(i18n.T("Not all of its copies could be searched, so it may be in {1} by now.", h.topic))
+		o.addCaveat(i18n.T("Not all of its copies could be searched, so it may be in {1} by now.", h.topic))
 	}
 	if o.Uncertain && o.State == RolledBack {
 		o.State, o.Summary = Unknown, i18n.T("Its transaction was committed or rolled back")
@@ -70,16 +70,16 @@ func (t *Tracer) pendingOutcome(h *history) Outcome {
 
 // scheduledOutcome describes a record that waits for its delivery time.
 func (t *Tracer) scheduledOutcome(m *adminclient.Message, state string, summary i18n.Phrase) Outcome {
-	o := outcome(state, doctor.Fine, summary)
+	o := outcome(state, doctor.OK, summary)
 	o.DueMs = t.dueMs(m)
 	due := time.UnixMilli(o.DueMs)
-	switch late := t.Asker.Clock.Since(due); {
+	switch late := t.Admin.Clock.Since(due); {
 	case o.DueMs == 0:
-		o.Level = doctor.Wrong
+		o.Level = doctor.Critical
 		o.add(i18n.T("Its delay level {1} is not in the messageDelayLevel of {2}.", m.QueueID+1, m.Holder.Name))
 	case late > overdueAfter:
-		o.Level, o.Findings = doctor.Watch, t.findings(m.Holder.Name)
-		o.doubt(i18n.T("It was due at {1}, {2} ago, but no delivered copy was found.", due, late))
+		o.Level, o.Findings = doctor.Warning, t.findings(m.Holder.Name)
+		o.addCaveat(i18n.T("It was due at {1}, {2} ago, but no delivered copy was found.", due, late))
 	default:
 		o.add(i18n.T("It is due at {1}, in {2}.", due, -late))
 	}
@@ -93,29 +93,29 @@ func (t *Tracer) transactionOutcome(half *adminclient.Message) Outcome {
 	if decided {
 		return rolledBack(half)
 	}
-	o := outcome(Uncommitted, doctor.Watch, i18n.T("Not delivered yet: its transaction is not committed, and the Broker has attempted {1} {1|check|checks}", checks))
+	o := outcome(Uncommitted, doctor.Warning, i18n.T("Not delivered yet: its transaction is not committed, and the Broker has attempted {1} {1|check|checks}", checks))
 	if complete {
 		o.add(i18n.T("A rollback takes a few seconds to appear here."))
 	} else {
-		o.doubt(i18n.T("Not all transaction records could be read, so it may have been rolled back."))
+		o.addCaveat(i18n.T("Not all transaction records could be read, so it may have been rolled back."))
 	}
-	if producers, err := t.Asker.ProducersAt(half.Holder.Addr); !t.failed(half.Holder.Name, err) && len(producers.Data[group]) == 0 {
+	if producers, err := t.Admin.ProducersAt(half.Holder.Addr); !t.failed(half.Holder.Name, err) && len(producers.Data[group]) == 0 {
 		o.add(i18n.T("No producer of the group {1} is connected to respond to transaction checks.", group))
 	}
 	return o
 }
 
 func rolledBack(half *adminclient.Message) Outcome {
-	return outcome(RolledBack, doctor.Watch, i18n.T("Rolled back by the producer group {1}", property(half, message.PropProducerGroup)))
+	return outcome(RolledBack, doctor.Warning, i18n.T("Rolled back by the producer group {1}", property(half, message.PropProducerGroup)))
 }
 
 // isDecided searches the op records for a half record's commit or rollback, which they do not distinguish.
 func (t *Tracer) isDecided(half *adminclient.Message) (decided, complete bool) {
 	mq := protocol.MessageQueue{Topic: message.OpHalfTopic, BrokerName: half.Holder.Name, QueueID: half.QueueID}
-	from, end, err := t.Asker.Span(half.Holder.Addr, mq, half.StoreTimestampMs, 0)
+	from, end, err := t.Admin.Span(half.Holder.Addr, mq, half.StoreTimestampMs, 0)
 	if err == nil {
 		offset := strconv.FormatInt(half.QueueOffset, 10)
-		err = t.Asker.Read(half.Holder.Addr, mq, from, min(end, from+maxOpRecords), func(op *adminclient.Message) bool {
+		err = t.Admin.Read(half.Holder.Addr, mq, from, min(end, from+maxOpRecords), func(op *adminclient.Message) bool {
 			decided = slices.Contains(strings.Split(string(op.Body), ","), offset)
 			return !decided
 		})

@@ -131,9 +131,9 @@ func (t *Tracer) trace(o origin, group string) Trace {
 	case pending:
 		trace.Outcomes = []Outcome{t.pendingOutcome(h)}
 	case omitted > 0:
-		trace.Outcomes = append(trace.Outcomes, outcome(Unknown, doctor.Fine, i18n.T("{1} more {1|group is|groups are} not shown", omitted)))
+		trace.Outcomes = append(trace.Outcomes, outcome(Unknown, doctor.OK, i18n.T("{1} more {1|group is|groups are} not shown", omitted)))
 	case len(groups) == 0:
-		trace.Outcomes = []Outcome{outcome(Stored, doctor.Fine, i18n.T("Stored, but no consumer group reads {1}", o.topic))}
+		trace.Outcomes = []Outcome{outcome(Stored, doctor.OK, i18n.T("Stored, but no consumer group reads {1}", o.topic))}
 	}
 	return trace
 }
@@ -173,29 +173,29 @@ func (t *Tracer) events(h *history) []Event {
 	for _, held := range h.waitingFor(h.topic) {
 		switch {
 		case isRecall(held):
-			add(held, doctor.Watch, i18n.T("recall requested"))
+			add(held, doctor.Warning, i18n.T("recall requested"))
 		case held.Topic == message.TransCheckMaxTimeTopic:
-			add(held, doctor.Wrong, i18n.T("moved to {1}", held.Topic))
+			add(held, doctor.Critical, i18n.T("moved to {1}", held.Topic))
 		case held.Topic == message.HalfTopic && property(held, message.PropTransactionChecks) != "":
 			checked = held
 		case held.Topic == message.HalfTopic && property(held, message.PropTranPreparedOffset) == "":
-			add(held, doctor.Fine, i18n.T("stored as a half message"))
+			add(held, doctor.OK, i18n.T("stored as a half message"))
 		case held.Topic != message.HalfTopic && property(held, message.PropTimerRollTimes) == "":
-			add(held, doctor.Fine, i18n.T("held in {1} until its delivery time", held.Topic))
+			add(held, doctor.OK, i18n.T("held in {1} until its delivery time", held.Topic))
 		}
 	}
 	if checked != nil {
-		add(checked, doctor.Fine, i18n.T("transaction check {1}", number(property(checked, message.PropTransactionChecks))))
+		add(checked, doctor.OK, i18n.T("transaction check {1}", number(property(checked, message.PropTransactionChecks))))
 	}
 	if m.Topic == h.topic {
-		add(m, doctor.Fine, i18n.T("stored in {1}, {2}", m.Topic, Position(m)))
+		add(m, doctor.OK, i18n.T("stored in {1}, {2}", m.Topic, Position(m)))
 		events[len(events)-1].Note = t.storeNote(m)
 	}
 	for _, other := range h.others {
 		if property(other, message.PropResendID) != "" {
-			add(other, doctor.Fine, i18n.T("resent to {1}, {2}", other.Topic, Position(other)))
+			add(other, doctor.OK, i18n.T("resent to {1}, {2}", other.Topic, Position(other)))
 		} else {
-			add(other, doctor.Fine, i18n.T("a message with the same ID was stored at {1}", Position(other)))
+			add(other, doctor.OK, i18n.T("a message with the same ID was stored at {1}", Position(other)))
 		}
 	}
 	for _, e := range h.reported {
@@ -205,7 +205,7 @@ func (t *Tracer) events(h *history) []Event {
 			events[0].What = i18n.T("sent by {1} in {2} ms", e.Group, e.CostMs)
 			continue
 		case !e.Success:
-			event.What, event.Level = i18n.T("failed at {1} after {2} ms", e.ClientHost, e.CostMs), doctor.Watch
+			event.What, event.Level = i18n.T("failed at {1} after {2} ms", e.ClientHost, e.CostMs), doctor.Warning
 		}
 		if e.Group == "" {
 			event.Source = e.ClientHost
@@ -224,7 +224,7 @@ func (t *Tracer) storeNote(m *adminclient.Message) any {
 		notes = append(notes, i18n.T("replicated to {1} {1|slave|slaves}", len(copies)))
 	}
 	if b.Number("dedupDuplicates") > 0 {
-		topic, err := adminclient.Decode[protocol.TopicConfig](t.Asker.CallBroker(b.Addr, adminclient.Request(protocol.GetTopicConfig, protocol.GetTopicConfigHeader{Topic: m.Topic})))
+		topic, err := adminclient.Decode[protocol.TopicConfig](t.Admin.CallBroker(b.Addr, adminclient.Request(protocol.GetTopicConfig, protocol.GetTopicConfigHeader{Topic: m.Topic})))
 		if err == nil {
 			if seconds := number(cmp.Or(topic.Attributes["duplicate.window.seconds"], t.brokers[b.Name]().config["duplicateWindowSeconds"])); seconds > 0 {
 				notes = append(notes, i18n.T("deduplication drops retries with this ID for {1} s", seconds))

@@ -88,9 +88,9 @@ func newDiagnosis(cluster *doctor.Snapshot, results []doctor.Finding, text func(
 	d := diagnosis{Findings: []finding{}, Results: []typedResult{}, Incomplete: cluster.Incomplete}
 	for _, f := range results {
 		severity := strings.ToLower(i18n.English.Text(f.Severity()))
-		result := typedResult{f.ID, f.Kind, severity, text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut)}
+		result := typedResult{f.ID, f.Kind, severity, text(f.Subject), text(f.What), text(f.Evidence), text(f.Remedy)}
 		d.Results = append(d.Results, result)
-		if f.Level != doctor.Fine {
+		if f.Level != doctor.OK {
 			d.Findings = append(d.Findings, finding{result, text(f.Command), f.Since.UnixMilli(), f.ServerSide})
 		}
 	}
@@ -123,7 +123,7 @@ func runDoctor(s *session, o parsedOptions) (err error) {
 	}
 	cluster := s.confirmedSnapshot(o, limits)
 	s.suggestRemedy(cluster.NamesErr)
-	found, review := cluster.Findings, cluster.Review(s.Asker, o.text(operandKey))
+	found, review := cluster.Findings, cluster.Review(s.Admin, o.text(operandKey))
 	if name := o.text(operandKey); name != "" {
 		var known bool
 		if found, known = cluster.About(name); !known {
@@ -135,7 +135,7 @@ func runDoctor(s *session, o parsedOptions) (err error) {
 	}
 	text := s.language().Text
 	result := newDiagnosis(cluster, slices.Concat(found, review.Observed, review.Noted), text)
-	s.failed = s.failed || slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Level == doctor.Wrong })
+	s.failed = s.failed || slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Level == doctor.Critical })
 	s.printFindings(found, text)
 	out := &doctorOutput{session: s, text: text, details: o.has("details")}
 	if cluster.Unconfirmed > 0 {
@@ -158,7 +158,7 @@ func runDoctor(s *session, o parsedOptions) (err error) {
 func (s *session) printFindings(found []doctor.Finding, text func(any) string) {
 	for _, equal := range doctor.GroupEqual(found) {
 		f := equal[0]
-		s.printf("%s  %s: %s\n       %s\n       %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut))
+		s.printf("%s  %s: %s\n       %s\n       %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What), text(f.Evidence), text(f.Remedy))
 		if f.Command != "" {
 			s.printf("       $ %s\n", text(f.Command))
 		}
@@ -196,11 +196,11 @@ func (s *session) changeDismissal(o parsedOptions, limits doctor.Thresholds) err
 		return usageErrorf("--duration needs --dismiss and a positive duration such as 8h")
 	}
 	if id := o.text("undismiss"); o.has("undismiss") {
-		cluster := doctor.Diagnose(s.Asker, nil, limits)
+		cluster := doctor.Diagnose(s.Admin, nil, limits)
 		if !slices.ContainsFunc(cluster.Dismissed, func(d doctor.Dismissal) bool { return d.ID == id }) {
 			return cmp.Or(cluster.NamesErr, fmt.Errorf("no dismissal has the ID %q: mqadmin doctor lists them", id))
 		}
-		if err := doctor.Undismiss(&s.Asker, id); err != nil {
+		if err := doctor.Undismiss(&s.Admin, id); err != nil {
 			return err
 		}
 		s.printf("The dismissal of %s is undone.\n", i18n.English.Text(id))
@@ -211,7 +211,7 @@ func (s *session) changeDismissal(o parsedOptions, limits doctor.Thresholds) err
 	if i < 0 {
 		return fmt.Errorf("no current finding has the ID %q: mqadmin doctor lists them", id)
 	}
-	if err := doctor.Dismiss(&s.Asker, cluster.Findings[i], cmp.Or(s.setup.Env("USER"), "mqadmin"), duration); err != nil {
+	if err := doctor.Dismiss(&s.Admin, cluster.Findings[i], cmp.Or(s.setup.Env("USER"), "mqadmin"), duration); err != nil {
 		return err
 	}
 	s.printf("%s is dismissed. To undo that: %s\n", i18n.English.Text(id), i18n.English.Text(i18n.Command("doctor", "--undismiss", id)))
@@ -221,19 +221,19 @@ func (s *session) changeDismissal(o parsedOptions, limits doctor.Thresholds) err
 // confirmedSnapshot diagnoses the cluster at least twice, so that transient problems are not reported. It keeps
 // checking if queues may be stalled or the findings still change.
 func (s *session) confirmedSnapshot(o parsedOptions, limits doctor.Thresholds) *doctor.Snapshot {
-	cluster := doctor.Diagnose(s.Asker, nil, limits)
+	cluster := doctor.Diagnose(s.Admin, nil, limits)
 	warn := s.Warn
 	defer func() { s.Warn = warn }()
 	s.Warn = func(error) {} // the first snapshot has already printed the warnings
-	if seconds := int32((cluster.Doubts() + time.Second - 1) / time.Second); seconds > 0 {
+	if seconds := int32((cluster.PendingObservation() + time.Second - 1) / time.Second); seconds > 0 {
 		s.warn(fmt.Errorf("some queues have old messages: waiting %d s to see whether consumers make progress", seconds))
 		s.pause(o, seconds)
-		cluster = doctor.Diagnose(s.Asker, cluster, limits)
+		cluster = doctor.Diagnose(s.Admin, cluster, limits)
 	}
 	const maxSnapshots = 4
 	for range maxSnapshots {
 		s.pause(o, 1)
-		if cluster = doctor.Diagnose(s.Asker, cluster, limits); cluster.Unconfirmed == 0 {
+		if cluster = doctor.Diagnose(s.Admin, cluster, limits); cluster.Unconfirmed == 0 {
 			break
 		}
 	}

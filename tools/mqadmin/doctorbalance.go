@@ -31,7 +31,7 @@ func (d *doctorOutput) printBalance(cluster *doctor.Snapshot, name string) *grou
 	if g == nil {
 		return nil
 	}
-	balance := doctor.ReadBalance(&d.Asker, g)
+	balance := doctor.ReadBalance(&d.Admin, g)
 	result := &groupBalance{Topics: append([]diagnostics.Balance{}, balance.Topics...), Missing: balance.Missing, Notes: []string{}, Discards: []groupDiscard{}}
 	if !balance.Since.IsZero() {
 		result.SinceMs = balance.Since.UnixMilli()

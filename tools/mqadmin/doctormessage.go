@@ -68,7 +68,7 @@ type blockingFinding struct {
 
 // diagnoseMessage fails for --strict if no message is found or a query fails. The message's state does not matter.
 func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) error {
-	q := messagetrack.Question{ID: o.text("i"), Key: o.text("k"), Topic: o.text("t"), Group: o.text(operandKey)}
+	q := messagetrack.Query{ID: o.text("i"), Key: o.text("k"), Topic: o.text("t"), Group: o.text(operandKey)}
 	if q.ID == "" && q.Key == "" {
 		return usageErrorf("Give a message ID with -i, or a message key with -k")
 	}
@@ -84,7 +84,7 @@ func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) err
 	}
 	var mu sync.Mutex
 	var failures []string
-	a := s.Asker
+	a := s.Admin
 	a.Client = &adminclient.Impatient{Caller: a.Client}
 	failed := func(broker string, err error) {
 		const maxFailures = 10
@@ -99,7 +99,7 @@ func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) err
 			failed(b.Name, b.Err)
 		}
 	}
-	tracer := messagetrack.New(messagetrack.Deps{Asker: a, Cluster: cluster, Failed: failed, Decompress: (*adminclient.Message).Unpack})
+	tracer := messagetrack.New(messagetrack.Deps{Admin: a, Cluster: cluster, Failed: failed, Decompress: (*adminclient.Message).Unpack})
 	answer := tracer.Find(q)
 	addDeadLetters(tracer, q, answer)
 	s.addReviews(cluster, q, answer)
@@ -122,13 +122,13 @@ func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) err
 }
 
 // addDeadLetters adds a message's state in the groups whose dead-letter topics the question's group reads.
-func addDeadLetters(tracer *messagetrack.Tracer, q messagetrack.Question, answer messagetrack.Answer) {
+func addDeadLetters(tracer *messagetrack.Tracer, q messagetrack.Query, answer messagetrack.Result) {
 	for _, r := range cmp.Or(tracer.Cluster.Group(q.Group), &doctor.Group{}).Readings {
 		owner := strings.TrimPrefix(r.Topic, message.DLQTopic(""))
 		if owner == r.Topic || owner == q.Group {
 			continue
 		}
-		for _, other := range tracer.Find(messagetrack.Question{ID: q.ID, Key: q.Key, Topic: q.Topic, Group: owner}).Traces {
+		for _, other := range tracer.Find(messagetrack.Query{ID: q.ID, Key: q.Key, Topic: q.Topic, Group: owner}).Traces {
 			if i := slices.IndexFunc(answer.Traces, func(t messagetrack.Trace) bool { return t.Message.MsgID == other.Message.MsgID }); i >= 0 {
 				own := &answer.Traces[i].Outcomes[0]
 				if own.State == messagetrack.NotSubscribed && other.Outcomes[0].State == messagetrack.DeadLetter {
@@ -141,10 +141,10 @@ func addDeadLetters(tracer *messagetrack.Tracer, q messagetrack.Question, answer
 }
 
 // addReviews adds the groups' findings to an answer, and what may explain a message that is missing, waits or was delivered.
-func (s *session) addReviews(cluster *doctor.Snapshot, q messagetrack.Question, answer messagetrack.Answer) {
+func (s *session) addReviews(cluster *doctor.Snapshot, q messagetrack.Query, answer messagetrack.Result) {
 	const maxReviews = 5 // a review queries the group's consumers
 	if answer.Missing != nil {
-		review := cluster.Review(s.Asker, cmp.Or(q.Topic, q.Group))
+		review := cluster.Review(s.Admin, cmp.Or(q.Topic, q.Group))
 		answer.Missing.Details = slices.Concat(answer.Missing.Details, review.Observations, review.Remarks)
 	}
 	reviews := map[string]doctor.Review{}
@@ -160,7 +160,7 @@ func (s *session) addReviews(cluster *doctor.Snapshot, q messagetrack.Question, 
 				continue
 			}
 			if _, done := reviews[o.Group]; !done && len(reviews) < maxReviews {
-				reviews[o.Group] = cluster.Review(s.Asker, o.Group)
+				reviews[o.Group] = cluster.Review(s.Admin, o.Group)
 			}
 			review := reviews[o.Group]
 			if g == nil {
@@ -232,8 +232,8 @@ func (s *session) printOutcome(o messagetrack.Outcome, text func(any) string) me
 		s.printf("  %s\n", text(line))
 	}
 	for _, f := range o.Findings {
-		result.Findings = append(result.Findings, blockingFinding{f.ID, strings.ToLower(i18n.English.Text(f.Level.Label())), text(f.What), text(f.WayOut)})
-		s.printf("  %s  %s: %s\n    %s\n    %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What), text(f.Evidence), text(f.WayOut))
+		result.Findings = append(result.Findings, blockingFinding{f.ID, strings.ToLower(i18n.English.Text(f.Level.Label())), text(f.What), text(f.Remedy)})
+		s.printf("  %s  %s: %s\n    %s\n    %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What), text(f.Evidence), text(f.Remedy))
 	}
 	return result
 }

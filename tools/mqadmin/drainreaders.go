@@ -49,7 +49,7 @@ func (d *drainSession) remoteReaders(topics []string) (map[string][]string, erro
 	if !slices.Contains(info.ClusterAddrTable[cluster], d.BrokerName) {
 		return nil, errNoDrainMaster
 	}
-	names, err := doctor.KnownGroups(d.Asker, cluster)
+	names, err := doctor.KnownGroups(d.Admin, cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -236,9 +236,9 @@ func (r *reset) offsetsAt(addr string) (map[protocol.MessageQueue]protocol.Consu
 
 func (r *reset) offsetAtTime(addr string, queue int32) (int64, error) {
 	if r.timestampMs == -1 {
-		return r.AskOffset(addr, adminclient.Request(protocol.GetMaxOffset, protocol.GetMaxOffsetHeader{Topic: r.topic, QueueID: queue}))
+		return r.QueryOffset(addr, adminclient.Request(protocol.GetMaxOffset, protocol.GetMaxOffsetHeader{Topic: r.topic, QueueID: queue}))
 	}
-	return r.AskOffset(addr, adminclient.Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: r.topic, QueueID: queue, TimestampMs: r.timestampMs}))
+	return r.QueryOffset(addr, adminclient.Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: r.topic, QueueID: queue, TimestampMs: r.timestampMs}))
 }
 
 // oneQueue resets the group's offset in one queue of the Broker -b.
@@ -251,7 +251,7 @@ func (r *reset) oneQueue(o parsedOptions, queue int32) error {
 	if o.has("o") {
 		offset, err = adminclient.LongNumber(o.text("o"))
 	} else {
-		offset, err = r.AskOffset(addr, adminclient.Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: r.topic, QueueID: queue, TimestampMs: r.timestampMs}))
+		offset, err = r.QueryOffset(addr, adminclient.Request(protocol.SearchOffsetByTimestamp, protocol.SearchOffsetHeader{Topic: r.topic, QueueID: queue, TimestampMs: r.timestampMs}))
 	}
 	if err != nil {
 		return err

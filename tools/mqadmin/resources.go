@@ -53,7 +53,7 @@ type resourcesSession struct {
 	wait      time.Duration
 	minGroups uint64
 
-	attempt adminclient.Asker // a new copy for each attempt, because an Asker skips the NameServers that have failed
+	attempt adminclient.Admin // a new copy for each attempt, because an Admin skips the NameServers that have failed
 	changes []resources.Change
 }
 
@@ -67,7 +67,7 @@ func runResources(s *session, o parsedOptions) error {
 		return err
 	}
 	for reported := ""; ; {
-		r.attempt = s.Asker
+		r.attempt = s.Admin
 		r.attempt.Timeout, r.attempt.Fail = resourcesTimeout, s.warn
 		err := action()
 		if err == nil || adminclient.CodeOf(err) == protocol.InvalidParameter || s.Clock.Since(s.started) >= r.wait {

@@ -27,7 +27,7 @@ const unknownCluster = "[error] Make sure the specified clusterName exists or th
 
 // session is the state of one running command.
 type session struct {
-	adminclient.Asker
+	adminclient.Admin
 	setup           Setup
 	client          *remoting.Client
 	reportedMissing map[string]bool // errors that reportMissing has already printed
@@ -152,7 +152,7 @@ func (s *session) warnDownGroups(info *protocol.ClusterInfo, cluster string) {
 
 // eachDownGroup reports each replica group of a cluster that the NameServers know, but do not list.
 func (s *session) eachDownGroup(info *protocol.ClusterInfo, cluster string, report func(error)) error {
-	known, err := doctor.KnownGroups(s.Asker, cluster)
+	known, err := doctor.KnownGroups(s.Admin, cluster)
 	for _, name := range known {
 		if !slices.Contains(info.ClusterAddrTable[cluster], name) {
 			report(fmt.Errorf("%s is down, so it is skipped; repeat the command when it is back or, if it was removed for good, decommission it with doctor --dismiss", name))

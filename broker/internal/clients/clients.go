@@ -135,7 +135,7 @@ func (m *Manager) Scan() {
 		m.OnConsumerLeft(group, Client{}, false)
 		m.notifyChanged(group)
 	}
-	for _, warning := range m.Consumers.Doubts(m.nowMs()) {
+	for _, warning := range m.Consumers.Warnings(m.nowMs()) {
 		m.Log.Warn().Str("group", warning.Group).Msg(warning.Text)
 	}
 	m.Rejections.Forget(m.nowMs())

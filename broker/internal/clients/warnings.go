@@ -26,8 +26,8 @@ type subscriptionMismatch struct {
 	sinceMs, lastMs int64  // times of the first and the latest heartbeat that differed
 }
 
-// Doubts returns the current warnings, each at most once an hour.
-func (t *Consumers) Doubts(nowMs int64) []Warning {
+// Warnings returns the current warnings, each at most once an hour.
+func (t *Consumers) Warnings(nowMs int64) []Warning {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.warned.Forget(nowMs)

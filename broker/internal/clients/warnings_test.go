@@ -37,8 +37,8 @@ func (r *testGroup) beat(id uint64, clientID string, data protocol.ConsumerData)
 func (r *testGroup) later() {
 	for range 3 {
 		r.nowMs += 10_000
-		for _, doubt := range r.Doubts(r.nowMs) {
-			r.logged = append(r.logged, doubt.Text)
+		for _, warning := range r.Warnings(r.nowMs) {
+			r.logged = append(r.logged, warning.Text)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestWarningsAreRateLimited(t *testing.T) {
 				}
 			}
 		}
-		logged += len(r.Doubts(r.nowMs))
+		logged += len(r.Warnings(r.nowMs))
 	}
 	require.Equal(t, maxHourly, logged)
 }

@@ -155,7 +155,7 @@ func (c *Client) Look() (s election.State, leads bool, changed <-chan struct{}) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if g := c.mastered; g.master != 0 {
-		s = election.State{Version: g.version, Reign: g.epoch, Master: replicaOf(g.master), Requests: g.masterAddr}
+		s = election.State{Version: g.version, Epoch: g.epoch, Master: replicaOf(g.master), Requests: g.masterAddr}
 		for _, id := range union(g.inSync, c.unsure) {
 			s.InSync = append(s.InSync, replicaOf(id))
 			if !slices.Contains(g.inSync, id) {

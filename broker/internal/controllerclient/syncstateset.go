@@ -84,7 +84,7 @@ func (c *Client) propose(ctx context.Context, base election.State, ids []int64) 
 	defer func() { <-c.altering }()
 	m := c.snapshot()
 	switch g := m.mastered; {
-	case !m.leads || m.ending || m.latest.epoch != base.Reign || g.epoch != base.Reign || g.version != base.Version:
+	case !m.leads || m.ending || m.latest.epoch != base.Epoch || g.epoch != base.Epoch || g.version != base.Version:
 		return errOutdated
 	case !slices.Equal(ids, g.inSync):
 		return c.alter(ctx, m, ids)

@@ -80,7 +80,7 @@ func (m *Master) greetJavaSlave(r *replica, first []byte) error {
 	if err != nil {
 		return err
 	}
-	r.java, r.handshake = &h, Greeting{Reign: m.epoch, Broker: h.brokerID, Log: m.autoSwitch.ReplicaLog}
+	r.java, r.handshake = &h, Greeting{Epoch: m.epoch, Broker: h.brokerID, Log: m.autoSwitch.ReplicaLog}
 	if h.learner {
 		r.handshake.Log = m.autoSwitch.LearnerLog
 	}

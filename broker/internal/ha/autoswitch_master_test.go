@@ -102,7 +102,7 @@ func TestAJavaLearnerSyncsFromTheLastFile(t *testing.T) {
 	s.expect("00000001 00000018 0000000000000006 00000005  00000004 0000000000000000 00000005 0000000000000005")
 	s.send("00000002 0000000000000000")
 	s.expect("00000002 00000001 0000000000000004 00000004 0000000000000000 0000000000000004 63")
-	require.Equal(t, Greeting{Reign: 5, Broker: 3, Log: 2}, m.Who(3))
+	require.Equal(t, Greeting{Epoch: 5, Broker: 3, Log: 2}, m.Who(3))
 	require.Equal(t, int64(-1), m.Has(3, 1))
 }
 

@@ -14,9 +14,9 @@ import (
 	"io"
 )
 
-// Greeting is the handshake of a slave with an elected master: its epoch (Reign), broker id and commit log id.
+// Greeting is the handshake of a slave with an elected master: its epoch (Epoch), broker id and commit log id.
 type Greeting struct {
-	Reign, Broker, Log int64
+	Epoch, Broker, Log int64
 	TellsSettings      bool // the slave reports its metadata version; a Java slave does not
 }
 
@@ -27,7 +27,7 @@ func (g *Greeting) bytes() []byte {
 	if g.TellsSettings {
 		broker = -broker
 	}
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, handshakeBytes), uint64(-g.Reign))
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, handshakeBytes), uint64(-g.Epoch))
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(broker)), uint64(g.Log))
 }
 
@@ -51,7 +51,7 @@ func (m *Master) greet(r *replica) (err error) {
 // readHandshake reads the rest of the handshake that starts in b. It rejects a slave that is in another epoch.
 func readHandshake(r io.Reader, b [handshakeBytes]byte, epoch int64) (g Greeting, err error) {
 	number := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[reportBytes*i:])) }
-	if g.Reign = -number(0); g.Reign <= 0 {
+	if g.Epoch = -number(0); g.Epoch <= 0 {
 		return g, errNotAMember
 	}
 	if _, err := io.ReadFull(r, b[reportBytes:]); err != nil {
@@ -61,8 +61,8 @@ func readHandshake(r io.Reader, b [handshakeBytes]byte, epoch int64) (g Greeting
 	if g.TellsSettings = g.Broker < 0; g.TellsSettings {
 		g.Broker = -g.Broker
 	}
-	if g.Reign != epoch {
-		return g, fmt.Errorf("the slave is in epoch %d, but this master is in epoch %d", g.Reign, epoch)
+	if g.Epoch != epoch {
+		return g, fmt.Errorf("the slave is in epoch %d, but this master is in epoch %d", g.Epoch, epoch)
 	}
 	return g, nil
 }

@@ -247,7 +247,7 @@ func (m *Master) readReports(ctx context.Context, g *run.Group, r *replica) erro
 	defer idleTimer.Stop()
 	if m.epoch > 0 {
 		if err := m.greet(r); err != nil {
-			if !errors.Is(err, innerlink.ErrStranger) && !diagnostics.IsProbe(err) { // package innerlink has recorded ErrStranger
+			if !errors.Is(err, innerlink.ErrPeerAuthentication) && !diagnostics.IsProbe(err) { // package innerlink has recorded ErrPeerAuthentication
 				m.logRejection(r, err, "rejected a slave because the HA handshake failed; the slave will retry")
 			}
 			return err

@@ -257,18 +257,18 @@ func TestAnElectedMasterKnowsItsSlaves(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, m.logs.String(), reason)
 	}
-	requireRejected(m.handshake(t, Greeting{Reign: 6, Broker: 2, Log: 22}, 0), "the slave is in epoch 6, but this master is in epoch 7")
+	requireRejected(m.handshake(t, Greeting{Epoch: 6, Broker: 2, Log: 22}, 0), "the slave is in epoch 6, but this master is in epoch 7")
 	requireRejected(m.connect(t, 0), "electionVoters must be the same")
 	require.NotContains(t, m.logs.String(), "move its store away", "nothing is wrong with their stores")
 
 	require.Equal(t, int64(-1), m.Has(2, 22))
-	s := m.handshake(t, Greeting{Reign: 7, Broker: 2, Log: 22}, 0)
+	s := m.handshake(t, Greeting{Epoch: 7, Broker: 2, Log: 22}, 0)
 	_, text := s.read()
 	require.Equal(t, "old ", text)
 	s.report(4)
 	testkit.Eventually(t, func() bool { return m.Has(2, 22) == 4 }, "the report counts")
 	require.Equal(t, int64(-1), m.Has(2, 23), "another log of the same Broker")
-	require.Equal(t, Greeting{Reign: 7, Broker: 2, Log: 22}, m.Slaves()[0].Who)
+	require.Equal(t, Greeting{Epoch: 7, Broker: 2, Log: 22}, m.Slaves()[0].Who)
 }
 
 func TestFlowControlIsExceededByAtMostOneChunk(t *testing.T) {

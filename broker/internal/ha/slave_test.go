@@ -26,7 +26,7 @@ func (emptyLog) Marks() store.Marks { return store.Marks{} }
 
 // A master that needs its slave cannot acknowledge sends, so the slave must reconnect soon after a partition heals.
 func TestASlaveTriesEachSecond(t *testing.T) {
-	for name, greeting := range map[string]*Greeting{"any master": nil, "an elected one": {Reign: 1, Broker: 2, Log: 3}} {
+	for name, greeting := range map[string]*Greeting{"any master": nil, "an elected one": {Epoch: 1, Broker: 2, Log: 3}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
@@ -75,7 +75,7 @@ func TestAConnectTimeoutIsLoggedOnce(t *testing.T) {
 
 // After a partition TCP retransmits with a long backoff, which an elected master cannot wait for.
 func TestAnIdleConnectionIsClosed(t *testing.T) {
-	for idleTimeout, greeting := range map[time.Duration]*Greeting{20 * time.Second: nil, 6 * time.Second: {Reign: 1, Broker: 2, Log: 3}} {
+	for idleTimeout, greeting := range map[time.Duration]*Greeting{20 * time.Second: nil, 6 * time.Second: {Epoch: 1, Broker: 2, Log: 3}} {
 		t.Run(idleTimeout.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())

@@ -42,16 +42,16 @@ func (c *ControllerMode) enter(s *store.Store) error {
 	case !e.isMaster:
 	case lost:
 		notElected = fmt.Errorf("%w: its store has lost data", ErrNotElected)
-	case e.state.Reign <= history.Last():
-		notElected = fmt.Errorf("%w: the controller assigned epoch %d, but %s already has epoch %d", ErrNotElected, e.state.Reign, c.config.EpochFile, history.Last())
+	case e.state.Epoch <= history.Last():
+		notElected = fmt.Errorf("%w: the controller assigned epoch %d, but %s already has epoch %d", ErrNotElected, e.state.Epoch, c.config.EpochFile, history.Last())
 	default:
 		start := marks.Appended
 		if len(history) == 0 {
 			start = marks.Min // a Java master cannot replicate messages that precede its first epoch
 		}
-		history, file.Rejoining = history.With(election.EpochEntry{Reign: e.state.Reign, PhyOffset: start}), false
+		history, file.Rejoining = history.With(election.EpochEntry{Epoch: e.state.Epoch, PhyOffset: start}), false
 		file.Unconfirmed = marks.Appended == 0
-		c.Log.Warn().Int64("reign", e.state.Reign).Int64("from", marks.Appended).Int("inSync", len(e.state.InSync)).
+		c.Log.Warn().Int64("reign", e.state.Epoch).Int64("from", marks.Appended).Int("inSync", len(e.state.InSync)).
 			Msg("this Broker is the elected master: a new epoch has begun")
 	}
 	file.Log, file.End, file.Owner, file.TruncateAt = election.ControllerLog, marks.Flushed, "", nil

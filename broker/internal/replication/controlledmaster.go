@@ -36,7 +36,7 @@ func (c *ControllerMode) openMaster() {
 	c.confirmOffset.Store(c.startOffset)
 	var epochs []ha.Epoch
 	for _, e := range c.epochs() {
-		epochs = append(epochs, ha.Epoch{Number: e.Reign, StartOffset: e.PhyOffset})
+		epochs = append(epochs, ha.Epoch{Number: e.Epoch, StartOffset: e.PhyOffset})
 	}
 	c.ha.AcceptAutoSwitch(ha.AutoSwitchMaster{
 		ReplicaLog: election.ControllerLog, LearnerLog: election.LearnerLog,

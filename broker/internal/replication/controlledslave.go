@@ -83,7 +83,7 @@ func (c *controlledSlave) connect(ctx context.Context) (start int64, err error) 
 // fetchHAAddr requests the master's HA address, which the controller does not know.
 func (c *controlledSlave) fetchHAAddr(ctx context.Context) error {
 	addr := c.masterAddr()
-	if state, _, _ := c.epoch.voter.Look(); state.Reign == c.epoch.state.Reign && state.Requests != "" {
+	if state, _, _ := c.epoch.voter.Look(); state.Epoch == c.epoch.state.Epoch && state.Requests != "" {
 		addr = state.Requests
 	}
 	if err := c.checkPeerName(ctx, addr); err != nil {
@@ -118,9 +118,9 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 		},
 		Replaced: func() bool { return c.successor() != 0 },
 		OnChunk: func(label ha.Epoch, confirmOffset int64) {
-			epoch := election.EpochEntry{Reign: label.Number, PhyOffset: label.StartOffset}
+			epoch := election.EpochEntry{Epoch: label.Number, PhyOffset: label.StartOffset}
 			c.controller.confirmOffset.Store(max(confirmOffset, 0))
-			if epoch.Reign > c.masterEpochs.Last() && epoch.PhyOffset >= c.masterEpochs[len(c.masterEpochs)-1].PhyOffset {
+			if epoch.Epoch > c.masterEpochs.Last() && epoch.PhyOffset >= c.masterEpochs[len(c.masterEpochs)-1].PhyOffset {
 				c.masterEpochs = c.masterEpochs.With(epoch) // the master was elected again
 			}
 		},
@@ -130,7 +130,7 @@ func (c *controlledSlave) prepareJavaMaster(ctx context.Context) error {
 
 func fromJavaEpochs(received []ha.Epoch) (epochs election.Epochs) {
 	for _, e := range received {
-		epochs = append(epochs, election.EpochEntry{Reign: e.Number, PhyOffset: e.StartOffset})
+		epochs = append(epochs, election.EpochEntry{Epoch: e.Number, PhyOffset: e.StartOffset})
 	}
 	return epochs
 }
@@ -147,9 +147,9 @@ func (c *controlledSlave) prepareOwnMaster(ctx context.Context) (start int64, er
 	}
 	var epochs election.Epochs
 	for _, e := range master.EpochList {
-		epochs = append(epochs, election.EpochEntry{Reign: e.Epoch, PhyOffset: e.StartOffset})
+		epochs = append(epochs, election.EpochEntry{Epoch: e.Epoch, PhyOffset: e.StartOffset})
 	}
-	if epochs.Last() < c.epoch.state.Reign {
+	if epochs.Last() < c.epoch.state.Epoch {
 		return 0, errNotMasterYet
 	}
 	if start, err = c.accept(ctx, epochs); c.controller.config.SyncFromLastFile && c.maxOffset() == 0 {
@@ -197,7 +197,7 @@ func (c *controlledSlave) adoptEpochs(epochs election.Epochs) error {
 	if err := epochs.Validate(); err != nil {
 		return fmt.Errorf("the master's epochs are invalid: %w", err)
 	}
-	own, current := c.controller.epochs(), c.epoch.state.Reign
+	own, current := c.controller.epochs(), c.epoch.state.Epoch
 	switch {
 	case len(epochs) == 0:
 		return errNotMasterYet

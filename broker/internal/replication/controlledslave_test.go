@@ -55,10 +55,10 @@ func TestDivergenceWithinAnEpoch(t *testing.T) {
 		require.NoError(t, err)
 		ends = append(ends, (<-m.visible).EndOffset)
 	}
-	own := election.Epochs{{Reign: 1}}
+	own := election.Epochs{{Epoch: 1}}
 	for _, common := range ends[:len(ends)-1] {
 		m.Cluster = partialMaster{store: m.store, end: common}
-		for name, master := range map[string]election.Epochs{"recorded": own.With(election.EpochEntry{Reign: 2, PhyOffset: common}), "unrecorded": own} {
+		for name, master := range map[string]election.Epochs{"recorded": own.With(election.EpochEntry{Epoch: 2, PhyOffset: common}), "unrecorded": own} {
 			offset, found, err := (&controlledSlave{slave: newSlave(m.node), masterEpochs: master}).findDivergence(t.Context(), own)
 			require.NoError(t, err)
 			require.Equal(t, common, offset, name)
@@ -77,16 +77,16 @@ func TestAnEqualLastRecordDoesNotHideADivergence(t *testing.T) {
 		end = (<-m.visible).EndOffset
 		starts = append(starts, end-int64(receipt.Size))
 	}
-	slave := &controlledSlave{slave: newSlave(m.node), masterEpochs: election.Epochs{{Reign: 1}, {Reign: 2, PhyOffset: starts[1]}}}
+	slave := &controlledSlave{slave: newSlave(m.node), masterEpochs: election.Epochs{{Epoch: 1}, {Epoch: 2, PhyOffset: starts[1]}}}
 	m.Cluster = partialMaster{store: m.store, end: end}
-	own := election.Epochs{{Reign: 1}}
+	own := election.Epochs{{Epoch: 1}}
 	require.NoError(t, slave.checkTail(t.Context(), own), "the slave has replicated epoch 2, but not recorded it")
 	for _, other := range starts[1:5] {
 		m.Cluster = partialMaster{store: m.store, end: end, other: other}
 		require.ErrorIs(t, slave.checkTail(t.Context(), own), errDiverged)
 	}
-	slave.masterEpochs = election.Epochs{{Reign: 1}, {Reign: 3, PhyOffset: starts[4]}}
+	slave.masterEpochs = election.Epochs{{Epoch: 1}, {Epoch: 3, PhyOffset: starts[4]}}
 	m.Cluster = partialMaster{store: m.store, end: end, other: starts[2]}
-	own = own.With(election.EpochEntry{Reign: 2, PhyOffset: starts[1]})
+	own = own.With(election.EpochEntry{Epoch: 2, PhyOffset: starts[1]})
 	require.ErrorIs(t, slave.checkTail(t.Context(), own), errDiverged, "the master lacks epoch 2, which began before epoch 3")
 }

@@ -40,7 +40,7 @@ func (m *Manager) electionState(c *remoting.Call, masterOnly bool) (election.Sta
 	}
 	state, leads, _ := m.epoch.voter.Look()
 	switch {
-	case state.Reign == 0:
+	case state.Epoch == 0:
 		return state, protocol.Errorf(protocol.ControllerMasterNotAvailable, "this broker knows of no elected master yet")
 	case masterOnly && (!leads || !m.epoch.isMaster):
 		return state, protocol.Errorf(protocol.ControllerNotLeader, "this broker is not the Raft leader")
@@ -49,7 +49,7 @@ func (m *Manager) electionState(c *remoting.Call, masterOnly bool) (election.Sta
 }
 
 func masterOf(s *election.State) *protocol.ElectedMaster {
-	return &protocol.ElectedMaster{MasterBrokerID: s.Master.Broker, MasterAddr: s.Requests, MasterEpoch: s.Reign, SyncStateSetEpoch: s.Version}
+	return &protocol.ElectedMaster{MasterBrokerID: s.Master.Broker, MasterAddr: s.Requests, MasterEpoch: s.Epoch, SyncStateSetEpoch: s.Version}
 }
 
 // ControllerMetadata handles CONTROLLER_GET_METADATA_INFO.
@@ -185,7 +185,7 @@ func (m *Manager) BrokerEpochs(_ context.Context, c *remoting.Call, _ *protocol.
 		if i > 0 {
 			all.EpochList[i-1].EndOffset = entry.PhyOffset
 		}
-		all.EpochList = append(all.EpochList, protocol.EpochEntry{Epoch: entry.Reign, StartOffset: max(entry.PhyOffset, 0), EndOffset: math.MaxInt64})
+		all.EpochList = append(all.EpochList, protocol.EpochEntry{Epoch: entry.Epoch, StartOffset: max(entry.PhyOffset, 0), EndOffset: math.MaxInt64})
 	}
 	return nil, c.SetJSONBody(all)
 }

@@ -68,7 +68,7 @@ func (d *dledgerMode) enter(s *store.Store) error {
 	if err := d.takeRole(s, &file, partedByTerm(file.History, state.History), log.Position().Term); err != nil {
 		return err
 	}
-	if err := log.SetTerm(state.Reign, d.member.NameOf(state.Master.Broker)); err != nil {
+	if err := log.SetTerm(state.Epoch, d.member.NameOf(state.Master.Broker)); err != nil {
 		return err
 	}
 	d.member.StoreOpened(log)
@@ -117,7 +117,7 @@ func (n *node) beginSoleTerm(s *store.Store) error {
 func termHistory(d *store.DLedger) (history election.Epochs, err error) {
 	terms, err := d.Terms()
 	for _, t := range terms {
-		history = append(history, election.EpochEntry{Reign: t.Term, PhyOffset: t.PhyOffset})
+		history = append(history, election.EpochEntry{Epoch: t.Term, PhyOffset: t.PhyOffset})
 	}
 	return history, err
 }
@@ -133,7 +133,7 @@ func partedByTerm(own, master election.Epochs) int64 {
 		return math.MaxInt64
 	}
 	for i, term := range slices.Backward(own) {
-		if j := slices.IndexFunc(master, func(e election.EpochEntry) bool { return e.Reign == term.Reign }); j >= 0 {
+		if j := slices.IndexFunc(master, func(e election.EpochEntry) bool { return e.Epoch == term.Epoch }); j >= 0 {
 			return min(end(own, i), end(master, j))
 		}
 	}
@@ -159,7 +159,7 @@ func (d *dledgerMode) yieldToPreferred(ctx context.Context) error {
 		i := slices.IndexFunc(state.InSync, func(c election.Replica) bool {
 			return slices.Contains(preferred, c.Broker) && d.ha.Has(c.Broker, c.Log) >= d.startOffset
 		})
-		if leads && state.Reign == e.state.Reign && i >= 0 {
+		if leads && state.Epoch == e.state.Epoch && i >= 0 {
 			id := state.InSync[i].Broker
 			err := d.transferTo(ctx, id)
 			d.Log.Info().Err(err).Str("member", d.member.NameOf(id)).Msg("transferring leadership to the member in preferredLeaderId, which is in sync")

@@ -15,7 +15,7 @@ import (
 func TestDLedgerLogsDivergeWhereTheirCommonTermEnds(t *testing.T) {
 	history := func(termsAndStarts ...int64) (h election.Epochs) {
 		for pair := range slices.Chunk(termsAndStarts, 2) {
-			h = append(h, election.EpochEntry{Reign: pair[0], PhyOffset: pair[1]})
+			h = append(h, election.EpochEntry{Epoch: pair[0], PhyOffset: pair[1]})
 		}
 		return h
 	}

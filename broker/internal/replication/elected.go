@@ -57,7 +57,7 @@ type electedMaster struct {
 }
 
 func (r *electedMaster) open() {
-	r.ha.Elect(r.epoch.state.Reign)
+	r.ha.Elect(r.epoch.state.Epoch)
 	r.set, r.logged = newSyncStateSet(r.epoch.self, r.epoch.state.InSync), r.epoch.state.InSync
 	r.store.SetConfirmOffset(r.startOffset)
 	r.epoch.mode.openMaster()
@@ -262,7 +262,7 @@ func (r *electedMaster) maintainSyncStateSet(ctx context.Context) error {
 			return nil
 		}
 		state, leads, _ := r.epoch.voter.Look()
-		if !leads || state.Reign != r.epoch.state.Reign {
+		if !leads || state.Epoch != r.epoch.state.Epoch {
 			continue // only the Raft leader of this epoch can change the SyncStateSet
 		}
 		r.logSyncStateSet(state.InSync) // a change that returned an error may have been committed after all

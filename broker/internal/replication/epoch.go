@@ -67,7 +67,7 @@ func newEpoch(mode electionMode, voter Voter, voters []election.Voter, brokerID 
 }
 
 // Number returns the number of the epoch, which is 0 while no master is known.
-func (e *Epoch) Number() int64 { return e.state.Reign }
+func (e *Epoch) Number() int64 { return e.state.Epoch }
 
 // IsMaster reports whether the Broker is the master of this epoch.
 func (e *Epoch) IsMaster() bool { return e.isMaster }
@@ -89,7 +89,7 @@ func (e *Epoch) awaitEnd(ctx context.Context) error {
 	}
 	for {
 		state, leads, changed := e.voter.Look()
-		if state.Reign != e.state.Reign || leads && !e.isMaster {
+		if state.Epoch != e.state.Epoch || leads && !e.isMaster {
 			return ErrEpochOver
 		}
 		select {
@@ -110,7 +110,7 @@ func (e *Epoch) awaitNext(ctx context.Context, clock clockwork.Clock, timeout ti
 	defer cancel()
 	for expired := false; ; {
 		state, _, changed := e.voter.Look()
-		if state.Reign > e.state.Reign || expired {
+		if state.Epoch > e.state.Epoch || expired {
 			return state
 		}
 		select {
@@ -184,7 +184,7 @@ func (n *node) lowerEnd(fsys vfs.FS, file *election.EpochFile, end int64) error 
 
 func (n *node) truncateWithBackup(s *store.Store, from int64) error {
 	end := s.Marks().Appended
-	backup := path.Join(n.ElectionDir(), fmt.Sprintf("cut-%020d-before-reign-%d", from, n.epoch.state.Reign))
+	backup := path.Join(n.ElectionDir(), fmt.Sprintf("cut-%020d-before-reign-%d", from, n.epoch.state.Epoch))
 	if err := saveRange(s.Files(), s, from, end, backup); err != nil {
 		return fmt.Errorf("failed to back up the commit log's tail to %s before truncating it: %w", backup, err)
 	}

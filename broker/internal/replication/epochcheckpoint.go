@@ -72,7 +72,7 @@ func parseEpochs(text string) (epochs election.Epochs, err error) {
 		if epochErr != nil || offsetErr != nil {
 			return nil, fmt.Errorf("line %d is not epoch-startOffset", len(epochs)+3)
 		}
-		epochs = append(epochs, election.EpochEntry{Reign: epoch, PhyOffset: offset})
+		epochs = append(epochs, election.EpochEntry{Epoch: epoch, PhyOffset: offset})
 	}
 	switch actual := int64(message.BodyCRC([]byte(parts[2]))); {
 	case count != len(epochs):
@@ -87,7 +87,7 @@ func parseEpochs(text string) (epochs election.Epochs, err error) {
 func writeEpochCheckpoint(fsys vfs.FS, name string, epochs election.Epochs) error {
 	var lines []byte
 	for _, e := range epochs {
-		lines = fmt.Appendf(lines, "%d-%d\n", e.Reign, e.PhyOffset)
+		lines = fmt.Appendf(lines, "%d-%d\n", e.Epoch, e.PhyOffset)
 	}
 	text := fmt.Appendf(nil, "%d\n%d\n%s", len(epochs), message.BodyCRC(lines), lines)
 	if err := vfs.MkdirAllSync(fsys, path.Dir(name)); err != nil {

@@ -15,7 +15,7 @@ import (
 const epochCheckpointName = "/store/epochFileCheckpoint"
 
 func TestEpochCheckpointHasJavasFormat(t *testing.T) {
-	disk, epochs := vfs.NewMem(), election.Epochs{{Reign: 1}, {Reign: 3, PhyOffset: 5_000_000_000}}
+	disk, epochs := vfs.NewMem(), election.Epochs{{Epoch: 1}, {Epoch: 3, PhyOffset: 5_000_000_000}}
 	require.NoError(t, writeEpochCheckpoint(disk, epochCheckpointName, epochs))
 	for _, name := range []string{epochCheckpointName, epochCheckpointName + ".bak"} {
 		text, err := vfs.ReadFile(disk, name)
@@ -54,6 +54,6 @@ func TestADamagedEpochCheckpointNeedsItsBackup(t *testing.T) {
 		epochs, damage, err := readEpochCheckpoint(disk, epochCheckpointName)
 		require.NoError(t, err)
 		require.ErrorContains(t, damage, cause)
-		require.Equal(t, election.Epochs{{Reign: 4, PhyOffset: 9}}, epochs)
+		require.Equal(t, election.Epochs{{Epoch: 4, PhyOffset: 9}}, epochs)
 	}
 }

@@ -66,7 +66,7 @@ func (r *electedMaster) admissibleSlaves(members, connected []election.Replica) 
 // still acknowledge them.
 func (r *electedMaster) evictSlowSlaves() {
 	state, leads, _ := r.epoch.voter.Look()
-	if !leads || state.Reign != r.epoch.state.Reign || len(state.Unconfirmed) > 0 {
+	if !leads || state.Epoch != r.epoch.state.Epoch || len(state.Unconfirmed) > 0 {
 		return
 	}
 	r.mu.Lock()

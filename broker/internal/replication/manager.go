@@ -386,7 +386,7 @@ func (m *Manager) Deposed() bool { return m.epoch != nil && m.epoch.deposed.Load
 // StampVersion adds the epoch, if any, to the version of a registration, so that NameServers ignore earlier masters.
 func (m *Manager) StampVersion(version *protocol.DataVersion) {
 	if m.epoch != nil {
-		version.StateVersion = m.epoch.state.Reign
+		version.StateVersion = m.epoch.state.Epoch
 	}
 }
 

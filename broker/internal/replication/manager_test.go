@@ -128,7 +128,7 @@ func openElectedMaster(t *testing.T, disk vfs.FS, voter *fakeVoter) *testManager
 func TestAnElectedMasterAcceptsWritesOnlyWhenOnlineAndWithAQuorum(t *testing.T) {
 	voter := &fakeVoter{leads: true}
 	m := openElectedMaster(t, vfs.NewMem(), voter)
-	require.EqualValues(t, 1, voter.state.Reign)
+	require.EqualValues(t, 1, voter.state.Epoch)
 	require.ErrorContains(t, m.CheckWritable(), "has just been elected")
 
 	end := m.put("m")
@@ -163,8 +163,8 @@ func TestAFormerMasterTruncatesToTheNewEpoch(t *testing.T) {
 	m.put("only here")
 	m.stop()
 
-	voter.leads, voter.state.Reign, voter.state.Master = false, 2, two
-	voter.state.History = voter.state.History.With(election.EpochEntry{Reign: 2, PhyOffset: replicated})
+	voter.leads, voter.state.Epoch, voter.state.Master = false, 2, two
+	voter.state.History = voter.state.History.With(election.EpochEntry{Epoch: 2, PhyOffset: replicated})
 	m, err := openManager(t, disk, Config{BrokerID: 1, BrokerRole: store.Slave}, NewEpoch(voter, nil, 1))
 	require.NoError(t, err)
 	require.Equal(t, replicated, m.StartOffset())
@@ -182,11 +182,11 @@ func TestANewMasterDropsEpochsThatItHasNotReached(t *testing.T) {
 	require.NoError(t, err)
 	// It connected to the master of epoch 2, which failed before it had sent the rest of epoch 1.
 	longerSlave := file.History
-	file.History = file.History.With(election.EpochEntry{Reign: 2, PhyOffset: end + 500})
+	file.History = file.History.With(election.EpochEntry{Epoch: 2, PhyOffset: end + 500})
 	require.NoError(t, file.Save(disk, m.epochFile()))
 
 	openElectedMaster(t, disk, voter)
-	require.EqualValues(t, 3, voter.state.Reign)
+	require.EqualValues(t, 3, voter.state.Epoch)
 	for _, own := range []election.Epochs{longerSlave, file.History} {
 		require.Equal(t, end, own.Parted(voter.state.History))
 		require.Equal(t, end, partedByTerm(own, voter.state.History))
@@ -200,7 +200,7 @@ func TestAReplicaWithoutItsMessagesIsNotElected(t *testing.T) {
 	m.stop()
 	_, err := openManager(t, disk, Config{BrokerRole: store.SyncMaster}, NewEpoch(voter, nil, 1))
 	require.ErrorIs(t, err, ErrNotElected)
-	require.EqualValues(t, 1, voter.state.Reign)
+	require.EqualValues(t, 1, voter.state.Epoch)
 }
 
 func TestASlaveRunsTheServicesOfItsMode(t *testing.T) {

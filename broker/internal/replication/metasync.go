@@ -357,7 +357,7 @@ func (s *slave) pushOffsets(ctx context.Context, master *metadata.Committed) err
 		}
 		master.Add(o)
 		s.pending.addOffset(o)
-		s.Offsets.Told(o)
+		s.Offsets.Forwarded(o)
 	}
 	return nil
 }

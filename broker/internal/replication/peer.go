@@ -165,7 +165,7 @@ func (n *node) dropFiller(recordEnd int64) error {
 	}
 	return n.updateEpochFile(func(file *election.EpochFile) error {
 		// A Raft voter has compared its epochs at its start, and in the current epoch the filler came from this master.
-		if len(file.History) > 0 && (n.isRaftGroup() || file.History.Last() == n.epoch.state.Reign) {
+		if len(file.History) > 0 && (n.isRaftGroup() || file.History.Last() == n.epoch.state.Epoch) {
 			return nil
 		}
 		if err := n.lowerEnd(n.FS, file, recordEnd); err != nil {

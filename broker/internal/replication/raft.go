@@ -160,11 +160,11 @@ func (r *raftMode) takeRole(s *store.Store, file *election.EpochFile, divergence
 func (r *raftMode) beginEpoch(file *election.EpochFile, end, above int64) error {
 	e := r.epoch
 	next := e.state
-	next.Reign = max(next.Reign, file.History.Last(), above) + 1
+	next.Epoch = max(next.Epoch, file.History.Last(), above) + 1
 	next.Master, next.Requests, next.LogAddr = e.self, r.Addr(), r.cfg.HAAddr
 	// A slave records its master's epochs before it has their data. An epoch that starts after end would hide from the
 	// other slaves that their commit logs diverge at end.
-	next.History = file.History.Until(end).With(election.EpochEntry{Reign: next.Reign, PhyOffset: end})
+	next.History = file.History.Until(end).With(election.EpochEntry{Epoch: next.Epoch, PhyOffset: end})
 	next.InSync = []election.Replica{e.self}
 	for _, member := range e.state.InSync {
 		if member.Broker != e.self.Broker && member != e.state.Master {
@@ -175,7 +175,7 @@ func (r *raftMode) beginEpoch(file *election.EpochFile, end, above int64) error 
 		return fmt.Errorf("%w: %w", ErrNotElected, err)
 	}
 	e.state, file.History = next, next.History
-	r.Log.Warn().Int64("reign", next.Reign).Int64("from", end).Int("inSync", len(next.InSync)).
+	r.Log.Warn().Int64("reign", next.Epoch).Int64("from", end).Int("inSync", len(next.InSync)).
 		Msg("this Broker is the elected master: a new epoch has begun")
 	return nil
 }
@@ -184,7 +184,7 @@ func (r *raftMode) beginEpoch(file *election.EpochFile, end, above int64) error 
 // It does nothing if the log has no epoch history (checkCommitLog verifies such a log), or if the local Raft node has
 // just started and does not know a newer epoch yet.
 func (r *raftMode) truncateToEpoch(s *store.Store, file *election.EpochFile, divergence int64) error {
-	if own := file.History; len(own) == 0 || r.epoch.state.Reign <= own.Last() || divergence >= s.Marks().Appended {
+	if own := file.History; len(own) == 0 || r.epoch.state.Epoch <= own.Last() || divergence >= s.Marks().Appended {
 		return nil
 	}
 	if err := r.lowerEnd(s.Files(), file, divergence); err != nil {
@@ -213,7 +213,7 @@ func (s *slave) connectElected(ctx context.Context) (start int64, err error) {
 	switch known := file.History.Last(); {
 	case err != nil || slices.Equal(file.History, s.epoch.state.History):
 		return start, err
-	case known > s.epoch.state.Reign:
+	case known > s.epoch.state.Epoch:
 		return 0, fmt.Errorf("this Broker has seen epoch %d and does not replicate from the master of an earlier one", known)
 	}
 	file.History = s.epoch.state.History

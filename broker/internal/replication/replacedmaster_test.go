@@ -24,8 +24,8 @@ func TestAnElectedSlaveAcceptsOnlyATailThatContinuesItsEpoch(t *testing.T) {
 		ends = append(ends, (<-m.visible).EndOffset)
 	}
 	mode := new(ControllerMode)
-	mode.history.Store(&election.Epochs{{Reign: 1}})
-	n := &node{store: m.store, epoch: &Epoch{mode: mode, state: election.State{Reign: 2}}}
+	mode.history.Store(&election.Epochs{{Epoch: 1}})
+	n := &node{store: m.store, epoch: &Epoch{mode: mode, state: election.State{Epoch: 2}}}
 	slave := &controlledSlave{slave: newSlave(n), controller: mode}
 	slave.master.Store(&masterAddrs{addr: "master:10911"})
 	slave.client = ha.NewSlave(ha.SlaveDeps{})

@@ -155,7 +155,7 @@ func (n *node) prepareTransfer(ctx context.Context) (finish func(timeout time.Du
 	resumeClients := n.PauseClients(pausing)
 	n.pauseAndPublish(ctx)
 	return func(timeout time.Duration) bool {
-		if n.epoch.awaitNext(ctx, n.Clock, timeout).Reign != n.epoch.state.Reign {
+		if n.epoch.awaitNext(ctx, n.Clock, timeout).Epoch != n.epoch.state.Epoch {
 			return true
 		}
 		n.handover.resume()

@@ -272,7 +272,7 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 func (s *slave) followElected(d *ha.SlaveDeps, haAddr string) {
 	e := s.epoch
 	d.Begin, d.Settle = s.connectElected, s.flushBeforeAck
-	d.Greeting = &ha.Greeting{Reign: e.state.Reign, Broker: e.self.Broker, Log: e.self.Log}
+	d.Greeting = &ha.Greeting{Epoch: e.state.Epoch, Broker: e.self.Broker, Log: e.self.Log}
 	if e.state.Master.Broker != e.self.Broker {
 		s.master.Store(&masterAddrs{addr: e.state.Requests, haAddr: haAddr})
 	}

@@ -40,7 +40,7 @@ func (m *Manager) MayHaveSuccessor() bool {
 	if !isElected || r.epoch.mode.isConfirmedMaster() {
 		return false
 	}
-	if state, _, _ := r.epoch.voter.Look(); state.Reign != r.epoch.state.Reign || r.blocked.Load() {
+	if state, _, _ := r.epoch.voter.Look(); state.Epoch != r.epoch.state.Epoch || r.blocked.Load() {
 		return true
 	}
 	reported := r.versions.reportedSince(r.Clock.Now().Add(-maxReportGap))

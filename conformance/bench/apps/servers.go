@@ -285,9 +285,9 @@ func (d *deployment) createTopic(topic string) error {
 		return nil
 	}
 	c := &target.Cluster{Names: d.names, Broker: d.master()}
-	for deadline := time.Now().Add(target.Patience); c.Broker == nil; c.Broker = d.master() {
+	for deadline := time.Now().Add(target.WaitTimeout); c.Broker == nil; c.Broker = d.master() {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("no master has %d slaves in sync after %v", d.replicas-1, target.Patience)
+			return fmt.Errorf("no master has %d slaves in sync after %v", d.replicas-1, target.WaitTimeout)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -125,9 +125,9 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// retry calls try until it succeeds, and returns its last error after target.Patience.
+// retry calls try until it succeeds, and returns its last error after target.WaitTimeout.
 func retry(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, target.Patience)
+	ctx, cancel := context.WithTimeout(ctx, target.WaitTimeout)
 	defer cancel()
 	for {
 		if err := try(); err == nil || !sleep(ctx, 100*time.Millisecond) {

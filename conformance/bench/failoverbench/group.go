@@ -167,7 +167,7 @@ func (g *group) measureFailover() (time.Duration, error) {
 
 // firstAcknowledged sends to all Brokers until one acknowledges a message, and returns that Broker and the time.
 func firstAcknowledged(brokers []*target.Server) (master *target.Server, at time.Time, err error) {
-	deadline, found := time.Now().Add(target.Patience), make(chan struct{})
+	deadline, found := time.Now().Add(target.WaitTimeout), make(chan struct{})
 	errs := make([]error, len(brokers))
 	var probes sync.WaitGroup
 	var first sync.Once
@@ -216,7 +216,7 @@ func call(s *target.Server, req *protocol.Command, result any) error {
 
 // awaitInSync waits until every member has the master's commit log and could replace it.
 func (g *group) awaitInSync() (err error) {
-	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if err = errors.Join(g.checkOffsets(), g.checkSyncStateSet()); err == nil {
 			return nil
 		}

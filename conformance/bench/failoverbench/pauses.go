@@ -134,7 +134,7 @@ func (g *group) startClients() (all []*client, err error) {
 // findMaster waits until a master has all replicas in sync.
 func (g *group) findMaster() (err error) {
 	restartAt := time.Now().Add(observeFor)
-	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if g.kind == target.Java && time.Now().After(restartAt) { // its former master does not always rejoin by itself
 			restartAt = time.Now().Add(2 * observeFor)
 			if err := g.restartLagging(); err != nil {

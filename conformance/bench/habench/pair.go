@@ -95,7 +95,7 @@ func (p *pair) sample() (progress, error) {
 
 // await waits until the slave has caught up. It returns the first sample taken after the slave connected.
 func (p *pair) await() (first progress, err error) {
-	for deadline := time.Now().Add(target.Patience); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(target.WaitTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		now, err := p.sample()
 		switch {
 		case err != nil:

@@ -44,8 +44,8 @@ type InnerConfig struct {
 // DefaultInnerConfig returns the defaults, which interoperate with Java Brokers.
 func DefaultInnerConfig() InnerConfig { return InnerConfig{InnerLinkMode: Plain} }
 
-// ErrStranger is wrapped by the error of a connection that fails the TLS or credentials check of innerLinkMode.
-var ErrStranger = errors.New("peer authentication failed (innerLinkMode)")
+// ErrPeerAuthentication is wrapped by the error of a connection that fails the TLS or credentials check of innerLinkMode.
+var ErrPeerAuthentication = errors.New("peer authentication failed (innerLinkMode)")
 
 // Links dials and accepts the HA and Raft connections of one server.
 type Links struct {
@@ -125,7 +125,7 @@ func (l *Links) Dial(dial Dial) Dial {
 		}
 		if err != nil {
 			_ = nc.Close() // the handshake error is the one to report
-			return nil, fmt.Errorf("%w: %w", ErrStranger, err)
+			return nil, fmt.Errorf("%w: %w", ErrPeerAuthentication, err)
 		}
 		return dialledConn{secure, socket}, nil
 	}

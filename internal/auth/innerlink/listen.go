@@ -57,7 +57,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	conn.Check = func(secure *tls.Conn) error {
 		if err := l.links.check(nc, secure); err != nil {
 			accepted.rejectUnauthenticated(err)
-			return fmt.Errorf("%w: %w", ErrStranger, err)
+			return fmt.Errorf("%w: %w", ErrPeerAuthentication, err)
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()

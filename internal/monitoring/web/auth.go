@@ -31,7 +31,7 @@ func (s *Server) withBasicAuth(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r)
 			return
 		}
-		err := audit.Refuse(auth.Attempt{User: name, From: r.RemoteAddr, Request: r.Pattern}, errUnauthorized)
+		err := audit.Reject(auth.Attempt{User: name, From: r.RemoteAddr, Request: r.Pattern}, errUnauthorized)
 		w.Header().Set("WWW-Authenticate", `Basic realm="metrics", charset="UTF-8"`)
 		writeText(w, http.StatusUnauthorized, err.Error())
 	})

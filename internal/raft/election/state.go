@@ -13,7 +13,7 @@ import (
 // State is the election state that the voters replicate with Raft.
 type State struct {
 	Version int64   `json:"version"` // incremented by every change
-	Reign   int64   `json:"reign"`   // the master's epoch; 0: no master has been elected yet
+	Epoch   int64   `json:"reign"`   // the master's epoch; 0: no master has been elected yet
 	Master  Replica `json:"master"`
 	// Requests is the master's address for requests, and LogAddr its HA address, from which slaves replicate.
 	Requests string `json:"requests"`
@@ -30,7 +30,7 @@ type State struct {
 }
 
 // Allows reports whether a replica may become master: it is in the SyncStateSet, or there has been no master yet.
-func (s *State) Allows(c Replica) bool { return s.Reign == 0 || slices.Contains(s.InSync, c) }
+func (s *State) Allows(c Replica) bool { return s.Epoch == 0 || slices.Contains(s.InSync, c) }
 
 // Replica identifies a Broker and its commit log. A commit log that has lost messages or was recreated gets a new id,
 // and so is a different replica.
@@ -45,9 +45,9 @@ const (
 	LearnerLog    = 2 // of a slave with asyncLearner=true, which never joins the SyncStateSet
 )
 
-// EpochEntry is the commit log offset at which an epoch (Reign) starts.
+// EpochEntry is the commit log offset at which an epoch starts.
 type EpochEntry struct {
-	Reign     int64 `json:"reign"`
+	Epoch     int64 `json:"reign"`
 	PhyOffset int64 `json:"phyOffset"`
 }
 
@@ -62,15 +62,15 @@ func (h Epochs) Last() int64 {
 	if len(h) == 0 {
 		return 0
 	}
-	return h[len(h)-1].Reign
+	return h[len(h)-1].Epoch
 }
 
 // Validate returns an error if an epoch or a start offset is negative or out of order.
 func (h Epochs) Validate() error {
-	before := EpochEntry{Reign: -1}
+	before := EpochEntry{Epoch: -1}
 	for _, e := range h {
-		if e.Reign <= before.Reign || e.PhyOffset < before.PhyOffset {
-			return fmt.Errorf("epoch %d with start offset %d is out of order", e.Reign, e.PhyOffset)
+		if e.Epoch <= before.Epoch || e.PhyOffset < before.PhyOffset {
+			return fmt.Errorf("epoch %d with start offset %d is out of order", e.Epoch, e.PhyOffset)
 		}
 		before = e
 	}
@@ -94,7 +94,7 @@ func (h Epochs) With(b EpochEntry) Epochs {
 // Parted returns the offset at which two commit logs diverge, or MaxInt64 if they have the same epochs.
 func (h Epochs) Parted(other Epochs) int64 {
 	if len(h) > 0 && len(other) > 0 { // either list may have dropped its oldest epochs
-		h, other = h.since(other[0].Reign), other.since(h[0].Reign)
+		h, other = h.since(other[0].Epoch), other.since(h[0].Epoch)
 	}
 	for i := 0; ; i++ {
 		switch {
@@ -111,7 +111,7 @@ func (h Epochs) Parted(other Epochs) int64 {
 }
 
 func (h Epochs) since(epoch int64) Epochs {
-	from := slices.IndexFunc(h, func(b EpochEntry) bool { return b.Reign >= epoch })
+	from := slices.IndexFunc(h, func(b EpochEntry) bool { return b.Epoch >= epoch })
 	if from < 0 {
 		return nil
 	}

@@ -27,7 +27,7 @@ func TestThePreallocatedRaftLogNeverGrows(t *testing.T) {
 	require.GreaterOrEqual(t, before.Sys().(*syscall.Stat_t).Blocks*512, int64(dbBytes))
 	s := election.State{}
 	for epoch := range int64(1000) { // only the last ones are kept
-		s.History = s.History.With(election.EpochEntry{Reign: 1e6 + epoch, PhyOffset: 1e12 + epoch})
+		s.History = s.History.With(election.EpochEntry{Epoch: 1e6 + epoch, PhyOffset: 1e12 + epoch})
 	}
 	text, err := fastjson.Marshal(s)
 	require.NoError(t, err)

@@ -39,7 +39,7 @@ type Broker interface {
 	Group(name string) (*protocol.GroupConfig, bool)
 	Name() string
 	IsMaster() bool
-	ToldAddr() string
+	AdvertisedAddr() string
 	HostFor(client netip.Addr) string
 }
 
@@ -88,7 +88,7 @@ func (l *Local) Handle(ctx context.Context, broker string, peer remoting.Peer, r
 	return l.remote.Forward(ctx, broker, req, func(ctx context.Context) (string, CallFunc, error) {
 		if !l.broker.IsMaster() {
 			// An acting master is registered under the master's id, and must not forward to itself.
-			if master, err := l.remote.addrOf(ctx, broker); err == nil && master != l.broker.ToldAddr() {
+			if master, err := l.remote.addrOf(ctx, broker); err == nil && master != l.broker.AdvertisedAddr() {
 				return l.remote.connect(ctx, broker, master, peer, req.Code)
 			}
 		}
@@ -113,7 +113,7 @@ func (l *Local) Homes(context.Context, []string) []string { return []string{l.br
 
 // SameHost returns the other Brokers of the topics whose masters are on this host. Clients reach them through this Proxy.
 func (l *Local) SameHost(ctx context.Context, topics []string) (brokers []string) {
-	own := rpc.Host(l.broker.ToldAddr())
+	own := rpc.Host(l.broker.AdvertisedAddr())
 	known, _ := l.remote.Brokers(ctx)
 	for name := range known {
 		if host := rpc.Host(known[name].BrokerAddrs[0]); host != "" && host == own && name != l.broker.Name() {

@@ -25,7 +25,7 @@ type fakeBroker struct {
 
 func (b fakeBroker) Name() string              { return b.name }
 func (b fakeBroker) IsMaster() bool            { return b.master }
-func (b fakeBroker) ToldAddr() string          { return b.addr }
+func (b fakeBroker) AdvertisedAddr() string    { return b.addr }
 func (b fakeBroker) HostFor(netip.Addr) string { return "local-host" }
 
 func (b fakeBroker) Topic(name string) (*protocol.TopicConfig, bool) {

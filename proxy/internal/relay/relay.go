@@ -51,7 +51,7 @@ type Broker interface {
 	PeerClosed(peer remoting.Peer)
 	Name() string
 	IsMaster() bool
-	ToldAddr() string
+	AdvertisedAddr() string
 	HostFor(client netip.Addr) string
 }
 
@@ -99,7 +99,7 @@ func New(cfg Config) *Server {
 	s.shared = &clientrelay.Relay{Clock: cfg.Clock, Warnings: s.warnings, MaxReplayAge: maxReplayAge}
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	server := remoting.DefaultServerConfig()
-	server.Door = cfg.Limiter
+	server.ConnLimiter = cfg.Limiter
 	server.MaxLongFrameBytes = memlimit.Fit(server.MaxLongFrameBytes, memlimit.LongFrames)
 	server.MaxRequestMemoryBytes = memlimit.Fit(server.MaxRequestMemoryBytes, memlimit.Requests)
 	server.MaxPendingBytes = memlimit.Fit(server.MaxPendingBytes, memlimit.PendingBytes)

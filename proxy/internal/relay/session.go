@@ -124,13 +124,13 @@ func (s *Server) addrOf(ctx context.Context, broker string, write bool) (string,
 	}
 	known, err := s.cfg.Cluster.Brokers(ctx)
 	addrs := known[broker].BrokerAddrs
-	hasMaster := addrs[0] != "" && (!isLocal || addrs[0] != local.ToldAddr())
+	hasMaster := addrs[0] != "" && (!isLocal || addrs[0] != local.AdvertisedAddr())
 	switch {
 	case write && !hasMaster && (isLocal || len(addrs) > 0):
 		s.warnings.Warn().Str("broker", broker).Msg("a remoting write request is delayed or rejected because its Broker has no master")
 		return "", protocol.Errorf(protocol.ServiceNotAvailable, "broker %s has no master", broker)
 	case len(addrs) > 0:
-		if addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))]; !isLocal || addr != local.ToldAddr() {
+		if addr := addrs[slices.Min(slices.Collect(maps.Keys(addrs)))]; !isLocal || addr != local.AdvertisedAddr() {
 			return addr, nil
 		}
 	case isLocal:

@@ -50,7 +50,7 @@ func startServer(t *testing.T, tlsMode string, maxConnections int32, changes ...
 	tlsConfig.TLSServerMode, limits.MaxConnections = tlsMode, maxConnections
 	limits.ApplyConnLimits()
 	cfg := Config{
-		Limiter: limits.Door, MaxUnreadBytes: testLimit, MaxRequestBytes: 1 << 20,
+		Limiter: limits.ConnLimiter, MaxUnreadBytes: testLimit, MaxRequestBytes: 1 << 20,
 		OnEvict: func(remote string) { s.evicted <- remote }, Clock: s.clock, Rejections: diagnostics.NewRecorder(s.clock, zerolog.New(&s.log)),
 	}
 	if tlsMode != certs.Disabled {

@@ -189,12 +189,12 @@ func (n *Node) takeLead(ctx context.Context, r *raft.Raft) {
 // eligible.
 func (n *Node) mayBeMaster() bool {
 	first := int64(0)
-	if n.State().Reign == 0 {
+	if n.State().Epoch == 0 {
 		first = n.firstBroker()
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.state.Reign == 0 {
+	if n.state.Epoch == 0 {
 		return n.replica.Log != 0 && n.replica.Broker == first
 	}
 	return slices.Contains(n.state.InSync, n.replica)
@@ -233,7 +233,7 @@ func (n *Node) PassTo(id int64) error {
 func (n *Node) transferToEligible(r *raft.Raft) (missing string) {
 	s := n.State()
 	var eligible []int64
-	if s.Reign > 0 {
+	if s.Epoch > 0 {
 		for _, c := range s.InSync {
 			eligible = append(eligible, c.Broker)
 		}

@@ -192,7 +192,7 @@ func (h *cluster) commit() bool {
 		}
 		h.tokens++
 		next := v.State()
-		next.Reign, next.Requests = next.Reign+1, fmt.Sprint(h.tokens)
+		next.Epoch, next.Requests = next.Epoch+1, fmt.Sprint(h.tokens)
 		next.InSync = nil
 		for _, other := range h.voters {
 			next.InSync = append(next.InSync, election.Replica{Broker: other.id, Log: 100 + other.id})
@@ -409,7 +409,7 @@ func TestAnOldSnapshotChangesNothing(t *testing.T) {
 	restore := func(text string) { require.NoError(t, fsm{n}.Restore(io.NopCloser(strings.NewReader(text)))) }
 	restore(`{"version":7,"reign":3}`)
 	restore(`{"version":5,"reign":2}`)
-	require.Equal(t, int64(3), n.State().Reign)
+	require.Equal(t, int64(3), n.State().Epoch)
 }
 
 func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
@@ -440,7 +440,7 @@ func TestNoCommittedChangeIsLostWhileAMajorityKeepsItsState(t *testing.T) {
 				for range 12 {
 					h.injectFaults(rng)
 				}
-				t.Logf("%d changes in %d epochs", len(h.committed), h.voters[0].State().Reign)
+				t.Logf("%d changes in %d epochs", len(h.committed), h.voters[0].State().Epoch)
 			})
 		})
 	}

@@ -123,7 +123,7 @@ func (g *group) leader(ids ...int64) *Node {
 func beginEpoch(t *testing.T, n *Node, inSync ...election.Replica) election.State {
 	t.Helper()
 	next := n.State()
-	next.Reign++
+	next.Epoch++
 	next.Master, next.InSync = n.replica, inSync
 	require.NoError(t, n.Change(next))
 	return n.State()
@@ -131,7 +131,7 @@ func beginEpoch(t *testing.T, n *Node, inSync ...election.Replica) election.Stat
 
 func (g *group) awaitEpoch(id int64, epoch int64) {
 	g.t.Helper()
-	testkit.Eventually(g.t, func() bool { return g.nodes[id].State().Reign == epoch }, fmt.Sprintf("voter %d knows epoch %d", id, epoch))
+	testkit.Eventually(g.t, func() bool { return g.nodes[id].State().Epoch == epoch }, fmt.Sprintf("voter %d knows epoch %d", id, epoch))
 }
 
 func TestLeadershipGoesToAnInSyncReplica(t *testing.T) {
@@ -196,7 +196,7 @@ func TestRaftStateSurvivesARestart(t *testing.T) {
 	}
 	leader := g.leader(1, 2, 3)
 	require.NotEqual(t, int64(3), leader.Self)
-	require.Equal(t, int64(1), leader.State().Reign)
+	require.Equal(t, int64(1), leader.State().Epoch)
 
 	g.end[3]()
 	g.list = append(g.list[:2:2], election.Voter{ID: 4, Addr: g.list[2].Addr})

@@ -73,13 +73,13 @@ func TestEpochsOutOfOrderAreAViolation(t *testing.T) {
 		require.NoError(t, election.EpochFile{History: epochs}.Save(d.files, storeDir+"/election/lineage.json"))
 		return checkEpochs(d)
 	}
-	require.NoError(t, saveAndCheck(election.Epochs{{Reign: 1}, {Reign: 2}, {Reign: 4, PhyOffset: 9}}))
+	require.NoError(t, saveAndCheck(election.Epochs{{Epoch: 1}, {Epoch: 2}, {Epoch: 4, PhyOffset: 9}}))
 	for name, epochs := range map[string]election.Epochs{
-		"decreasing offset": {{Reign: 1, PhyOffset: 9}, {Reign: 2}},
-		"decreasing epoch":  {{Reign: 2}, {Reign: 1, PhyOffset: 9}},
-		"duplicate epoch":   {{Reign: 1}, {Reign: 1, PhyOffset: 9}},
-		"negative epoch":    {{Reign: -1}},
-		"negative offset":   {{Reign: 1, PhyOffset: -1}},
+		"decreasing offset": {{Epoch: 1, PhyOffset: 9}, {Epoch: 2}},
+		"decreasing epoch":  {{Epoch: 2}, {Epoch: 1, PhyOffset: 9}},
+		"duplicate epoch":   {{Epoch: 1}, {Epoch: 1, PhyOffset: 9}},
+		"negative epoch":    {{Epoch: -1}},
+		"negative offset":   {{Epoch: 1, PhyOffset: -1}},
 	} {
 		require.Error(t, saveAndCheck(epochs), name)
 	}

@@ -43,7 +43,7 @@ const namesAddr, brokerAddr = "ns:9876", "10.0.0.1:10911"
 
 // shop is a NameServer and the Broker a in virtual time, with the topic orders and the group billing.
 type shop struct {
-	adminclient.Asker
+	adminclient.Admin
 	t       *testing.T
 	network *remotingtest.Network
 	client  *remoting.Client
@@ -98,7 +98,7 @@ func withShop(t *testing.T, configure func(*broker.Config), test func(s *shop)) 
 		}
 		s.startBroker("a", "10.0.0.1")
 		s.client = s.connect(nil)
-		s.Asker = adminclient.Asker{Ctx: t.Context(), Client: s, Names: []string{namesAddr}, Clock: clockwork.NewRealClock(), Timeout: adminclient.CallTimeout, Warn: func(error) {}, Fail: func(error) {}}
+		s.Admin = adminclient.Admin{Ctx: t.Context(), Client: s, Names: []string{namesAddr}, Clock: clockwork.NewRealClock(), Timeout: adminclient.CallTimeout, Warn: func(error) {}, Fail: func(error) {}}
 		s.mqadmin("updateTopic -b " + brokerAddr + " -t orders -r 1 -w 2")
 		s.mqadmin("updateSubGroup -b " + brokerAddr + " -g billing")
 		test(s)
@@ -231,15 +231,15 @@ func (s *shop) leave(client *remoting.Client) {
 	synctest.Wait()
 }
 
-func (s *shop) find(q messagetrack.Question) messagetrack.Answer {
-	cluster := doctor.Look(s.Asker, doctor.Look(s.Asker, nil))
-	return messagetrack.New(messagetrack.Deps{Asker: s.Asker, Cluster: cluster, Failed: func(string, error) {}, Decompress: (*adminclient.Message).Unpack}).Find(q)
+func (s *shop) find(q messagetrack.Query) messagetrack.Result {
+	cluster := doctor.Look(s.Admin, doctor.Look(s.Admin, nil))
+	return messagetrack.New(messagetrack.Deps{Admin: s.Admin, Cluster: cluster, Failed: func(string, error) {}, Decompress: (*adminclient.Message).Unpack}).Find(q)
 }
 
 // expect checks the state of a message for billing, with "?" appended if it is uncertain, and the answer's text.
 func (s *shop) expect(id, state string, patterns ...string) {
 	s.t.Helper()
-	answer := s.find(messagetrack.Question{ID: id, Group: "billing"})
+	answer := s.find(messagetrack.Query{ID: id, Group: "billing"})
 	o := answer.Missing
 	var lines i18n.List
 	if o == nil {
