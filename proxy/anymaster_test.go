@@ -15,12 +15,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 const maxReceiveDelay = 100 * time.Millisecond

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/testing/testparts"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // signedBy adds a user's signature to the metadata of a call.

@@ -20,11 +20,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 func compress(t *testing.T, format string, body []byte) []byte {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testing/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // relay forwards the connections of l to addr. stop closes them and waits until the clients have noticed; l stays open.

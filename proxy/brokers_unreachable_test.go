@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testing/testkit/bubble"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // findsRoute reports whether a route is returned within the 3 s that clients wait for one.

@@ -25,9 +25,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"rocketd/internal/testing/testkit/bubble"
+	"rocketd/internal/testing/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // TestMain raises the default parallelism, because the tests on real sockets mostly wait and use little CPU time.

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 func adminQuery[T any](t *testing.T, srv *rmqtest.Server, req *protocol.Command) *T {

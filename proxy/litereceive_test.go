@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // receiveLite requires one poll to return exactly one message, with this body and delivery attempt.

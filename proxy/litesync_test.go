@@ -17,11 +17,11 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/auth"
 	"rocketd/internal/model/rpc"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 const (

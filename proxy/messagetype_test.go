@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 func TestMixedTopicAcceptsAllMessageTypes(t *testing.T) {

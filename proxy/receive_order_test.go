@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // makeOrderedGroup creates an ordered consumer group.

@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/testing/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 func TestRejectedSettingsAreLogged(t *testing.T) {

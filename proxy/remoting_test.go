@@ -22,12 +22,12 @@ import (
 	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/testing/testkit/bubble"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // serveRemoting starts a Proxy and returns the address of its remotingListenPort.

@@ -12,9 +12,9 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // route returns the queues of a topic for a client that is configured with these hosts.

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/invariant"
+	"rocketd/internal/testing/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // sendAllocs is the budget of a send, from the decoded request to the response, with the local Broker.

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/model/queuemap"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/remoting/remotingtest"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // makeStatic turns the only queue of the topic orders into logical queue 5 of 8.

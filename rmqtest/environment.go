@@ -18,7 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/internal/base/vfs"
-	"rocketd/rmqtest/internal/testparts"
+	"rocketd/internal/testing/testparts"
 )
 
 const loopback = "127.0.0.1"

@@ -58,7 +58,7 @@ import (
 	"testing"
 	"time"
 
-	"rocketd/rmqtest/internal/testparts"
+	"rocketd/internal/testing/testparts"
 )
 
 // Server is one test's handle to a NameServer and a Broker. After the test ends, its methods do nothing and return zero

@@ -19,10 +19,10 @@ import (
 	"rocketd/broker"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/vfs"
+	"rocketd/internal/testing/testparts"
 	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 type servers struct {

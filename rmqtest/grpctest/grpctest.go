@@ -20,9 +20,9 @@ import (
 	"testing"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/testing/testparts"
 	"rocketd/proxy"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 )
 
 // Serve starts a gRPC Proxy for srv and returns its endpoint. The Proxy stops when the test ends. Topics must be

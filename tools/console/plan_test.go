@@ -19,11 +19,11 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/monitoring/web"
 	"rocketd/internal/testing/testkit/bubble"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/rmqtest"
-	"rocketd/rmqtest/internal/testparts"
 	"rocketd/tools/adminclient"
 	"rocketd/tools/doctor"
 )

@@ -32,7 +32,7 @@ func newAckedPop(t *testing.T) *ackedPop {
 	p.ack, err = (&Ack{Topic: "T", Group: "G"}).Message(0)
 	require.NoError(t, err)
 	p.ck.PhyOffset, p.ack.PhyOffset = 1, 2
-	p.Service = NewReviver(ReviverDeps{
+	p.Reviver = NewReviver(ReviverDeps{
 		Log: &p.log, Offsets: reviveOffsets{}, Queues: 1, Clock: clockwork.NewFakeClockAt(time.UnixMilli(1)), Logger: zerolog.Nop(),
 		Every: func() time.Duration { return time.Second }, PastMs: func() int64 { return math.MaxInt64 },
 		Ended: func(*Checkpoint) {}, Read: func(*message.Message, *Checkpoint, *Ack) {}, Known: func(*Checkpoint) bool { return true },

@@ -32,7 +32,7 @@ type earlyFixture struct {
 
 func newEarlyFixture(t *testing.T) *earlyFixture {
 	f := &earlyFixture{t: t, log: &reviveLog{}, clock: clockwork.NewFakeClockAt(time.UnixMilli(earlyNowMs)), redelivered: map[int64]int{}}
-	f.Service = NewReviver(ReviverDeps{
+	f.Reviver = NewReviver(ReviverDeps{
 		Log: f.log, Offsets: reviveOffsets{}, Clock: f.clock, Logger: zerolog.Nop(),
 		Read:  func(*message.Message, *Checkpoint, *Ack) {},
 		Known: func(*Checkpoint) bool { return true },
