@@ -16,6 +16,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/compat"
+	"rocketd/internal/auth"
+	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"

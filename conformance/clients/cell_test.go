@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// patience bounds each wait. It covers a route update, a heartbeat and a rebalance in sequence (30, 30 and 20 s), and
+	// waitTimeout bounds each wait. It covers a route update, a heartbeat and a rebalance in sequence (30, 30 and 20 s), and
 	// the invisible time of a gRPC push consumer (60 s).
 	waitTimeout = 90 * time.Second
 	// requestTimeout replaces the clients' default of 3 s, which twelve clients that start together can exceed.

@@ -188,7 +188,7 @@ func (c *cluster) addProxy(b *server) {
 	}})
 }
 
-// asker returns an admin client with its own connections.
+// admin returns an admin client with its own connections.
 func (c *cluster) admin(t *testing.T) *adminclient.Admin {
 	cfg := remoting.DefaultClientConfig()
 	if c.keys.AccessKey != "" {

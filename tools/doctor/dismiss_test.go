@@ -58,7 +58,7 @@ func TestDismissalsKeepTheirStoredKeys(t *testing.T) {
 		require.Equal(t, id, p.last.Dismissed[0].ID)
 		kind, _, _ := strings.Cut(id, "/")
 		require.True(t, slices.ContainsFunc(slices.Concat(criticalRules, warningRules), func(r rule) bool { return r.kind == kind }), kind)
-		require.NoError(t, Undismiss(new(p.asker()), id))
+		require.NoError(t, Undismiss(new(p.admin()), id))
 		require.Empty(t, p.KV)
 	}
 }

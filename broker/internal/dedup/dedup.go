@@ -173,7 +173,7 @@ var (
 func (d *Service) Collect(s *metrics.Scrape) {
 	s.SendTally(duplicatesTotal, &d.duplicates)
 	s.SendTally(possibleDuplicates, &d.uncertain)
-	for _, reason := range []dedup.Reason{dedup.Content, dedup.Connection, dedup.Reused, dedup.First, dedup.Peer, dedup.Ambiguous} {
+	for _, reason := range []Reason{Content, Connection, Reused, First, Peer, Ambiguous} {
 		s.SendZero(possibleDuplicates, string(reason))
 	}
 	cfg := d.Config()
