@@ -71,7 +71,7 @@ func TestNoReaderGetsAMessageBeforeItsFsync(t *testing.T) {
 				p.mustCall(protocol.PopMessage, popFields("T", "consumerGroup=Pops"), "")
 				synctest.Wait()
 				resume, began := stallLogFsync(t, p.masterDisk), time.Now()
-				p.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("WAIT=false KEYS=k INNER_MULTI_DISPATCH=%LMQ%a")), "new")
+				p.begin(protocol.SendMessage, sendFields("T", "properties="+props("KEYS=k INNER_MULTI_DISPATCH=%LMQ%a")), "new")
 				polls := []<-chan *protocol.Command{
 					p.begin(protocol.PullMessage, pullFields("T", 1, "sysFlag=6"), ""),
 					p.begin(protocol.PullMessage, pullFields("%LMQ%a", 0, "sysFlag=6"), ""),
@@ -135,7 +135,7 @@ func TestARetryIsAcknowledgedAfterItsFsync(t *testing.T) {
 		p.send("T", 1)
 		require.Equal(t, 2, p.visibleEnd(), "by default, neither a send nor its delivery waits")
 		sentBack := p.begin(protocol.ConsumerSendMsgBack, "group=G delayLevel=1 offset=0", "")
-		sent := p.begin(protocol.SendMessage, sendFields("%RETRY%G", "properties="+props("WAIT=false DELAY=3")), "m")
+		sent := p.begin(protocol.SendMessage, sendFields("%RETRY%G", "properties="+props("DELAY=3")), "m")
 		require.Empty(t, sentBack)
 		require.Empty(t, sent)
 		resume()

@@ -272,7 +272,7 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 	if message.IsRetryTopic(m.Topic) || message.IsDLQTopic(m.Topic) {
 		kind = stats.Internal
 	}
-	s := newPendingSend(cfg, kind, p.noWait, queueID, uniqKey)
+	s := newPendingSend(cfg, kind, queueID, uniqKey)
 	s.Message, s.isRetry = m, message.IsRetryTopic(h.Topic)
 	if p.uniqKey != "" {
 		s.dedup.SetWindow(cfg.DuplicateWindowSeconds, topic, p.timer.deliverMs != "" && m.Topic == h.Topic)

@@ -175,9 +175,8 @@ func TestPropertiesAreCleanedAsJavaDoes(t *testing.T) {
 			require.Equal(t, c.want, p.text)
 		})
 	}
-	p := readProps("UNIQ_KEY\x01a\x02UNIQ_KEY\x01b\x02WAIT\x01FALSE\x02")
+	p := readProps("UNIQ_KEY\x01a\x02UNIQ_KEY\x01b\x02")
 	require.Equal(t, "b", p.uniqKey)
-	require.True(t, p.noWait)
 }
 
 func TestAMessageWithoutUniqKeyGetsOne(t *testing.T) {
@@ -289,7 +288,6 @@ func TestSyncFlushWaitsForTheDisk(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		b := newBareBroker(t, func(c *Config) { c.FlushDiskType = store.SyncFlush })
 		// Nothing is flushed, because the store's goroutines do not run.
-		b.mustSend("T", "properties="+props("WAIT=false"), "x")
 		done := make(chan *protocol.Command)
 		go func() { done <- b.call(protocol.SendMessage, sendFields("T", "properties="+props("UNIQ_KEY=U")), "x") }()
 		require.NoError(t, b.clock.BlockUntilContext(t.Context(), 1))
@@ -307,7 +305,7 @@ func TestOneFsyncCompletesAllWaitingSends(t *testing.T) {
 	b := newBareBroker(t, func(c *Config) {
 		c.FlushDiskType, c.SendThreadPoolQueueCapacity = store.SyncFlush, waiting
 	})
-	b.mustSend("T", "properties="+props("WAIT=false"), "x")
+	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", ""), "")
 	responses := make(chan *protocol.Command, waiting)
 	for i := range waiting {
 		go func() { responses <- b.call(protocol.SendMessage, sendFields("T", ""), fmt.Sprint(i)) }()

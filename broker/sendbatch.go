@@ -35,7 +35,7 @@ func (b *Broker) sendBatch(ctx context.Context, c *remoting.Call, cfg *Config, h
 	if topic.TopicFilterType == protocol.MultiTag {
 		template.SysFlag |= message.FlagMultiTags
 	}
-	s := newPendingSend(cfg, p.kind(), p.noWait, queueID, p.uniqKey)
+	s := newPendingSend(cfg, p.kind(), queueID, p.uniqKey)
 	s.list = batchLists.Get().(*batchList)
 	ms, err := b.splitBatch(s.list[:0], c.Request().Body, template, cfg.MaxMessageSize)
 	if err == nil && cfg.LightQueuesEnabled() {

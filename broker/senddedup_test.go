@@ -305,7 +305,7 @@ func TestDuplicateWaitsUntilTheOriginalIsDurable(t *testing.T) {
 	f.w.send(protocol.SendMessage, keyed("", ""), "body")
 	testkit.Eventually(t, syncing.Load, "the first attempt waits for the disk")
 	f.reconnect()
-	f.w.send(protocol.SendMessage, keyed("", ""), "body")
+	f.w.send(protocol.SendMessage, keyed("WAIT=false", ""), "body")
 	other := f.connect()
 	other.send(protocol.QueryMessage, "topic=T key=K maxNum=1 beginTimestamp=0 endTimestamp=1800000000000 "+dedup.ExtDurable+"=true", "")
 	testkit.Eventually(t, func() bool { return f.replication.Pending.Len() == 3 }, "all wait")

@@ -26,7 +26,6 @@ type sendProps struct {
 	uniqKey string
 	keys    string
 	delay   string
-	noWait  bool // WAIT=false: do not wait for the fsync or for slaves
 	tran    bool
 	timer   timerProps
 	fired   bool // TIMER_OUT_MS: already delivered by the timer
@@ -76,8 +75,6 @@ func (p *sendProps) set(name, value string) (stays bool) {
 		p.keys = value
 	case message.PropDelay:
 		p.delay, p.specialType = value, true
-	case message.PropWait:
-		p.noWait = !compat.ParseBool(value)
 	case message.PropTranMsg:
 		p.tran = compat.ParseBool(value)
 		p.specialType = p.specialType || p.tran

@@ -29,10 +29,9 @@ func FuzzSentProperties(f *testing.F) {
 		require.Equal(t, strings.Count(p.text, "\x02"), len(strings.FieldsFunc(p.text, func(r rune) bool { return r == '\x02' })), "no pair is empty")
 		require.Equal(t, []string{pairs["UNIQ_KEY"], pairs["KEYS"], pairs["DELAY"], pairs["_SYS_MSG_PRIORITY_"], pairs["__LITE_TOPIC"]},
 			[]string{p.uniqKey, p.keys, p.delay, p.priority, p.liteTopic})
-		wait, waits := pairs["WAIT"]
 		_, inner := pairs["INNER_NUM"]
 		_, fired := pairs["TIMER_OUT_MS"]
-		require.Equal(t, []bool{waits && !compat.ParseBool(wait), compat.ParseBool(pairs["TRAN_MSG"]), inner, fired}, []bool{p.noWait, p.tran, p.innerNum, p.fired})
+		require.Equal(t, []bool{compat.ParseBool(pairs["TRAN_MSG"]), inner, fired}, []bool{p.tran, p.innerNum, p.fired})
 		require.Equal(t, p.text, readProps(p.text).text, "readProps is idempotent")
 	})
 }

@@ -2,6 +2,7 @@
 
 // sendstore.go: stores validated sends. All sends from one read of a connection are stored together; then each gets its
 // response or waits for the fsync and replication. Java: SendMessageProcessor.handlePutMessageResult.
+// Deviation: the property WAIT has no effect; LEDGER.md, send-wait.
 
 package broker
 
@@ -30,7 +31,6 @@ type pendingSend struct {
 
 	cfg     *Config
 	kind    stats.Kind
-	noWait  bool // do not wait for the fsync or for slaves
 	isRetry bool // a client's substitute for CONSUMER_SEND_MSG_BACK, which must be as durable
 	queueID int32
 	uniqKey string
@@ -41,9 +41,9 @@ type pendingSend struct {
 
 var pendingSendPool = sync.Pool{New: func() any { return new(pendingSend) }}
 
-func newPendingSend(cfg *Config, kind stats.Kind, noWait bool, queueID int32, uniqKey string) *pendingSend {
+func newPendingSend(cfg *Config, kind stats.Kind, queueID int32, uniqKey string) *pendingSend {
 	s := pendingSendPool.Get().(*pendingSend)
-	s.cfg, s.kind, s.noWait, s.queueID, s.uniqKey = cfg, kind, noWait, queueID, uniqKey
+	s.cfg, s.kind, s.queueID, s.uniqKey = cfg, kind, queueID, uniqKey
 	return s
 }
 
@@ -58,7 +58,7 @@ func (s *pendingSend) free() {
 
 // enqueueSend queues a validated send, so that storeSends stores it together with the others from its connection.
 func (b *Broker) enqueueSend(ctx context.Context, c *remoting.Call, h *protocol.SendHeader, s *pendingSend) error {
-	if _, enough := b.replication.RequiredReplicas(); !enough && !s.noWait {
+	if _, enough := b.replication.RequiredReplicas(); !enough && !c.Request().IsOneway() { // nobody would see the rejection
 		return failure.Replicas.Errorf(protocol.SystemError, "in-sync replicas not enough")
 	}
 	c.Note, s.static = s, b.static.Queues(h.Topic, h.Logical)
@@ -128,8 +128,8 @@ func (b *Broker) sendResult(c *remoting.Call, s *pendingSend) (*protocol.SendRes
 	return b.whenDurable(c, s, s.Receipt.EndOffset, result)
 }
 
-// whenDurable returns the result, or parks the call until the fsync and replication if the configuration and the
-// producer require them. The caller must not touch a parked call.
+// whenDurable returns the result, or parks the call until the fsync and replication if the configuration
+// requires them. The caller must not touch a parked call.
 func (b *Broker) whenDurable(c *remoting.Call, s *pendingSend, endOffset int64, result *protocol.SendResult) (*protocol.SendResult, error) {
 	if s.static != nil {
 		result.QueueID = s.static.Logical(result.QueueID)
@@ -139,7 +139,7 @@ func (b *Broker) whenDurable(c *remoting.Call, s *pendingSend, endOffset int64, 
 		// The consumer commits its offset after any status, even FLUSH_SLAVE_TIMEOUT, so its own timeout must end first.
 		c.Request().SetField(rpc.ExtAwaitDisk, "true")
 		missing |= groupcommit.Disk
-	} else if missing == 0 || s.noWait {
+	} else if missing == 0 {
 		return result, nil
 	}
 	b.replication.ParkUntilDurable(c, missing, endOffset, result)

@@ -39,6 +39,11 @@ var clientLedger = []Entry{
 	{"send-properties", "send", Deliberate, "Message properties with the same name are all stored, in the client's order. Apache RocketMQ keeps the last value of each name, in hash map order.", "Correct clients cannot notice, because they keep properties in a map.", nil},
 	{"host-flags", "send", Deliberate, "A message's IPv6 host flags are derived from its actual hosts. Apache RocketMQ also copies the client's flags, and can then write a record with inconsistent lengths.", "Every stored record must be readable.", nil},
 	{"uniq-key-form", "send", Deliberate, "A UNIQ_KEY that the Broker generates has 32 characters on IPv4.", "Clients accept both lengths.", nil},
+	{"send-wait", "send", Deliberate,
+		"A send with the property WAIT=false waits for the fsync and for slaves like any other, and is rejected if too few replicas are in " +
+			"sync. A one-way send is stored even then. Apache RocketMQ responds SEND_OK to WAIT=false at once, except in DLedger mode, and " +
+			"drops other one-way sends while too few replicas are in sync.",
+		"rocketmq-spring up to 2.2.1 sends WAIT=false by default, so a failover or power loss would lose acknowledged messages.", nil},
 	{"sync-sendback", "send", Deliberate,
 		"A message that a consumer sends back, or sends to its retry topic, is on disk before the response, even with ASYNC_FLUSH. Apache " +
 			"RocketMQ does not wait for the flush. A send to a retry topic waits at least 20 s for synchronous slaves, because consumers ignore " +

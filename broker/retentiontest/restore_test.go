@@ -225,7 +225,7 @@ func TestArchiveHasNoMessageBeyondTheConfirmOffset(t *testing.T) {
 		require.Equal(t, n.bodies, exported())
 		n.must(protocol.UpdateBrokerConfig, "", "inSyncReplicas=2")
 		for range 3 { // they fill one commit log file, and begin another
-			n.send("T", 0, "WAIT=false", strings.Repeat("x", fileBytes/3))
+			require.Equal(t, protocol.FlushSlaveTimeout, n.call(protocol.SendMessage, sendFields("T", 0, ""), strings.Repeat("x", fileBytes/3)).Code)
 			require.Equal(t, n.bodies, exported())
 		}
 		n.must(protocol.UpdateBrokerConfig, "", "inSyncReplicas=1")

@@ -132,15 +132,18 @@ func TestReplicas(t *testing.T) {
 
 func testReplica(t *testing.T, master, slave target.Kind) {
 	target.Require(t, slave)
-	keys := map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "2", "slaveTimeout": "30000"}
+	keys := map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1", "slaveTimeout": "30000"}
 	for key, value := range smallFiles {
 		keys[key] = value
 	}
 	p := &pair{Cluster: target.New(t, master, target.Options{Broker: keys}), t: t}
 	large := string(bytes.Repeat([]byte("x"), 3000))
 	for range 70 { // more than three files
-		require.Equal(t, protocol.Success, p.send(large, "WAIT\x01false\x02"))
+		require.Equal(t, protocol.Success, p.send(large, ""))
 	}
+	both := protocol.NewRequest[protocol.Empty](protocol.UpdateBrokerConfig, nil)
+	both.Body = []byte("inSyncReplicas=2\n")
+	p.must(p.Cluster, both)
 	mode := protocol.NewRequest[protocol.Empty](protocol.SetMessageRequestMode, nil)
 	mode.Body = []byte(`{"consumerGroup":"popping","mode":"POP","popShareQueueNum":2,"topic":"Copied"}`)
 	p.must(p.Cluster, mode)

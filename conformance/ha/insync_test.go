@@ -12,8 +12,8 @@ import (
 	"rocketd/protocol"
 )
 
-// With enableSlaveActingMaster, a master with fewer in-sync replicas than inSyncReplicas rejects sends that wait for
-// replication. With enableAutoInSyncReplicas it accepts them down to minInSyncReplicas.
+// With enableSlaveActingMaster, a master with fewer in-sync replicas than inSyncReplicas rejects sends.
+// With enableAutoInSyncReplicas it accepts them down to minInSyncReplicas.
 func TestTooFewSlaves(t *testing.T) {
 	for _, kind := range kinds(t) {
 		t.Run(string(kind), func(t *testing.T) {
@@ -30,7 +30,11 @@ func TestTooFewSlaves(t *testing.T) {
 			const noWait = "WAIT\x01false\x02"
 			rejected := outcome{protocol.SystemError, "in-sync replicas not enough"}
 			require.Equal(t, rejected, p.sendOutcome("no replica", ""))
-			require.Equal(t, outcome{}, p.sendOutcome("no replica needed", noWait))
+			withoutWait := rejected // LEDGER.md, send-wait
+			if kind == target.Java {
+				withoutWait = outcome{}
+			}
+			require.Equal(t, withoutWait, p.sendOutcome("WAIT=false", noWait))
 			set("enableAutoInSyncReplicas=true\n")
 			require.Equal(t, outcome{}, p.sendOutcome("one is enough", ""))
 			set("minInSyncReplicas=2\n")

@@ -64,6 +64,11 @@ func (b *Broker) electsMaster() bool {
 
 func (b *Broker) isFixedSlave() bool { return b.Config.BrokerRole == store.Slave && !b.electsMaster() }
 
+// delaysAcknowledgements reports whether Apache RocketMQ lets a send wait on this Broker unless it has WAIT=false.
+func (b *Broker) delaysAcknowledgements() bool {
+	return (b.Config.FlushDiskType == store.SyncFlush || b.isSyncMaster() || b.usesController()) && !b.usesDLedger()
+}
+
 func (b *Broker) isSyncMaster() bool {
 	return b.Config.BrokerRole == store.SyncMaster && !b.electsMaster()
 }

@@ -82,6 +82,7 @@ var cases = map[string][2][]string{
 	"java4-ordered-retry":   {{"4.x"}, {"5.x"}},
 	"java4-validation":      {{"4.x"}, {"5.x"}},
 	"compaction":            {{"compacted", "enableCompaction=true"}, {"batched", "enableCompaction=false"}},
+	"send-wait":             {{syncMaster, controller, "flushDiskType=SYNC_FLUSH"}, {slave, dledger}},
 	"batch-cq":              {{"batched"}, {"compacted"}},
 	"light-queues":          {{"enableLmq=true enableMultiDispatch=true"}, {"enableLmq=true"}},
 	"topic-removed":         {{"delayed", "scheduled"}, {"transactions"}},

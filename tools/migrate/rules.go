@@ -69,6 +69,12 @@ var rules = []rule{
 		action:  "set archiveUrl to a place with room for all their messages, or keep these topics on Apache RocketMQ.",
 	},
 	{
+		id:      "send-wait",
+		applies: (*Broker).delaysAcknowledgements,
+		effect:  "Producers that send WAIT=false, as rocketmq-spring up to 2.2.1 does by default, wait for the fsync and for slaves like all others.",
+		action:  "check their throughput and send timeout. Use one-way sends for messages that may be lost.",
+	},
+	{
 		id:      "batch-cq",
 		applies: func(b *Broker) bool { return b.hasTopicWith(attribute.QueueType, attribute.BatchQueue) },
 		effect:  "Producers cannot send to the topics with queue.type=BatchCQ.",

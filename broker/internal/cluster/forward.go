@@ -160,7 +160,7 @@ func (c *Client) sendRequest(m *message.Message) *protocol.Command {
 		group = fmt.Sprintf("InnerProducerGroup_%s_%d", c.deps.BrokerName, c.deps.BrokerID)
 	}
 	trimmed := *m
-	trimmed.RemoveProperty(message.PropWait) // with WAIT=false the other master would respond before its fsync
+	trimmed.RemoveProperty(message.PropWait) // with WAIT=false a Java or 0.3.0 master would respond before its fsync
 	// best effort: the other master rarely needs all of the reserved space
 	trimmed.TrimProperties(message.MaxPropertiesBytes - reservedPropertyBytes)
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{

@@ -60,7 +60,7 @@ func TestMessagesAreForwardedOnlyToOtherWritableMasters(t *testing.T) {
 		New(Deps{ClusterName: "C", BrokerName: "own"}).writableQueues(route))
 }
 
-// A POP redelivery keeps the properties of its producer. With WAIT=false the other master would respond before its fsync.
+// A POP redelivery keeps the properties of its producer. With WAIT=false a Java or 0.3.0 master would respond before its fsync.
 func TestAForwardedMessageIsSentWithoutTheWaitProperty(t *testing.T) {
 	m := &message.Message{Topic: "T", Properties: "K\x01v\x02WAIT\x01false\x02"}
 	properties, _ := New(Deps{}).sendRequest(m).Field("properties")

@@ -22,7 +22,7 @@ const (
 	// newerMessages follow the backlog, because rocketd assumes that the last 128 MiB of the commit log are cached.
 	newerMessages = 128 << 10
 	maxBatch      = 512
-	// noFsync is the message property with which a send does not wait for its fsync.
+	// noFsync is the message property with which Apache RocketMQ does not wait for a send's fsync. rocketd ignores it.
 	noFsync = "WAIT\x01false\x02"
 )
 

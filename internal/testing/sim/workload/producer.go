@@ -37,7 +37,8 @@ func (c *client) newMessageFor(q history.Queue) *outgoing {
 	if c.oneIn(16) { // large messages span pages and roll the commit log
 		m.body = append(m.body, strings.Repeat(" ", c.intN(12<<10))...)
 	}
-	return m.with(message.PropUniqKey, m.key).with(message.PropWait, "true")
+	wait := fmt.Sprint(n%3 != 0) // rocketmq-spring up to 2.2.1 sends false, and its acknowledgements count like all others
+	return m.with(message.PropUniqKey, m.key).with(message.PropWait, wait)
 }
 
 func subjectOf(body []byte) string { return string(bytes.TrimRight(body, " ")) }
