@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/base/run"
 	"rocketd/internal/model/diagnostics"
 )
 
@@ -89,20 +90,19 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 
 // accept runs until the listener fails.
 func (s *Server) accept(ctx context.Context, l net.Listener, w *monitor) error {
-	const longestPause = time.Second
-	pause := time.Duration(0)
+	backoff := run.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := l.Accept()
 		switch {
 		case err == nil:
-			pause = 0
+			backoff.Reset()
 			s.admit(nc, w)
 			continue
 		case ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept on %s: %w", addrText(l.Addr()), err)
 		}
 		// Out of file descriptors, or the connection was aborted before the accept. Both are temporary.
-		pause = min(max(5*time.Millisecond, 2*pause), longestPause)
+		pause := backoff.Next()
 		s.log.Warn().Err(err).Stringer("listener", l.Addr()).Dur("pause", pause).Msg("failed to accept a connection; retrying")
 		if errors.Is(err, syscall.EMFILE) {
 			e := diagnostics.Connection(l.Addr(), "", diagnostics.CauseConnLimit, "the process has reached its limit of open files (ulimit -n)", nil)

@@ -136,12 +136,11 @@ func (s *servers) brokerAddr() string {
 
 // until polls cond and reports whether it became true within waitTimeout.
 func until(cond func() bool) bool {
-	pause := 100 * time.Microsecond
-	for began := time.Now(); !cond(); time.Sleep(pause) {
+	backoff := run.Backoff{Min: 200 * time.Microsecond, Max: 10 * time.Millisecond}
+	for began := time.Now(); !cond(); time.Sleep(backoff.Next()) {
 		if time.Since(began) > waitTimeout {
 			return false
 		}
-		pause = min(2*pause, 10*time.Millisecond)
 	}
 	return true
 }

@@ -110,13 +110,15 @@ func (b *declaringBroker) applyWithRetries(ctx context.Context) error {
 	case <-b.brokerServer.Ready():
 	}
 	began := b.clock.Now()
-	for attempt, backoff := 1, minResourcesBackoff; ; attempt, backoff = attempt+1, min(2*backoff, maxResourcesBackoff) {
+	backoff := run.Backoff{Min: minResourcesBackoff, Max: maxResourcesBackoff}
+	for attempt := 1; ; attempt++ {
 		// An elected slave reads its own metadata, which must be current, and forwards the changes to its master.
-		for pause := time.Millisecond; ctx.Err() == nil && b.CheckInSync(ctx) != nil; pause = min(2*pause, maxResourcesPoll) {
+		poll := run.Backoff{Min: time.Millisecond, Max: maxResourcesPoll}
+		for ctx.Err() == nil && b.CheckInSync(ctx) != nil {
 			if !b.elected && b.clock.Since(began) >= resourcesRegistrationWait {
 				break
 			}
-			run.Sleep(ctx, b.clock, pause)
+			poll.Sleep(ctx, b.clock)
 		}
 		select {
 		case <-ctx.Done():
@@ -132,8 +134,8 @@ func (b *declaringBroker) applyWithRetries(ctx context.Context) error {
 		case !b.elected && attempt == maxResourcesAttempts:
 			return fmt.Errorf("resourcesFile=%s: %w", b.Config().ResourcesFile, err)
 		default:
-			b.log.Warn().Err(err).Dur("in", backoff).Msg("failed to apply resourcesFile; retrying")
-			run.Sleep(ctx, b.clock, backoff)
+			b.log.Warn().Err(err).Dur("in", backoff.Peek()).Msg("failed to apply resourcesFile; retrying")
+			backoff.Sleep(ctx, b.clock)
 		}
 	}
 }

@@ -195,14 +195,14 @@ func (l *Levels) Run(ctx context.Context) error {
 }
 
 func (l *Levels) runLevel(ctx context.Context, v *level) error {
-	backoff := minBackoff
+	backoff := run.Backoff{Min: minBackoff, Max: maxBackoff}
 	for ctx.Err() == nil {
 		wait, failed := l.deliverDue(ctx, v)
 		switch {
 		case failed:
-			wait, backoff = backoff, min(2*backoff, maxBackoff)
+			wait = backoff.Next()
 		default:
-			backoff = minBackoff
+			backoff.Reset()
 		}
 		if wait == 0 { // the queue has no more messages
 			select {

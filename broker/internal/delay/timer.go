@@ -189,7 +189,7 @@ var errSync = errors.New("fsync failed")
 // Run delivers scheduled messages until ctx ends, then saves a checkpoint.
 func (t *Timer) Run(ctx context.Context) error {
 	t.spawn = run.Spawn
-	backoff := minBackoff
+	backoff := run.Backoff{Min: minBackoff, Max: maxBackoff}
 	var stopErr error // why the current slot stays incomplete
 	for ctx.Err() == nil {
 		t.busy <- struct{}{}
@@ -206,9 +206,9 @@ func (t *Timer) Run(ctx context.Context) error {
 			return nil
 		case err != nil:
 			t.logger.Error().Err(err).Msg("timer failed to process scheduled messages, retrying")
-			wait, backoff = backoff, min(2*backoff, maxBackoff)
+			wait = backoff.Next()
 		case !t.saveFailed:
-			backoff = minBackoff
+			backoff.Reset()
 		}
 		if err != nil {
 			sleep(ctx, t.clock, wait, nil)

@@ -23,6 +23,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/internal/base/notify"
+	"rocketd/internal/base/run"
 	"rocketd/protocol/message"
 )
 
@@ -133,15 +134,15 @@ func (s *Slave) NoteMasterEnd(end int64) { s.masterEnd.Store(end) }
 
 // Run replicates from the master, reconnecting as needed, until ctx ends.
 func (s *Slave) Run(ctx context.Context) error {
-	first := maxBackoff
+	backoff := run.Backoff{Min: maxBackoff, Max: maxBackoff}
 	if s.Greeting != nil {
-		first = electedBackoff
+		backoff.Min = electedBackoff
 	}
-	for pause := first; ctx.Err() == nil; pause = min(2*pause, maxBackoff) {
+	for ctx.Err() == nil {
 		if s.Master() != "" {
 			received, err := s.replicate(ctx)
 			if received {
-				pause = first
+				backoff.Reset()
 			}
 			if ctx.Err() == nil {
 				s.logFailure(s.Master(), err)
@@ -150,7 +151,7 @@ func (s *Slave) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-s.reconnect:
-		case <-s.Clock.After(pause):
+		case <-s.Clock.After(backoff.Next()):
 		}
 	}
 	return nil

@@ -53,32 +53,32 @@ func (r *Registrar) keepRegistered(ctx context.Context, ns *nameServer) error {
 	case <-ctx.Done():
 		return nil
 	}
-	period, backoff := secondRegistrationDelay, minReconnectBackoff
+	period, backoff := secondRegistrationDelay, run.Backoff{Min: minReconnectBackoff, Max: maxReconnectBackoff}
 	for first := true; ctx.Err() == nil; first = false {
 		due := notify.NewSignal() // the simulator cannot repeat a select on two timer channels
 		timer, began := r.deps.Clock.AfterFunc(period, due.Notify), r.deps.Clock.Now()
 		switch r.tryRegister(ctx, ns, first); {
 		case ns.unreachable:
-			timer.Reset(backoff)
+			timer.Reset(backoff.Peek())
 		case !ns.registered:
 			timer.Reset(min(period, retryInterval))
 		}
 		cause := r.awaitTrigger(ctx, ns, due)
 		timer.Stop()
 		if !ns.unreachable && r.deps.Clock.Since(began) >= maxReconnectBackoff {
-			backoff = minReconnectBackoff
+			backoff.Reset()
 		}
 		switch cause {
 		case serverRemoved: // do not unregister: clients may still use the removed NameServer
 			return nil
 		case connectionLost:
-			run.Sleep(ctx, r.deps.Clock, backoff)
+			run.Sleep(ctx, r.deps.Clock, backoff.Peek())
 		case timerExpired:
 			period = r.deps.Settings().Period
 		case otherTrigger:
 		}
 		if ns.unreachable || cause == connectionLost {
-			backoff = min(2*backoff, maxReconnectBackoff)
+			backoff.Next()
 		}
 	}
 	if ns.registered && !r.deps.Deposed() {

@@ -136,7 +136,8 @@ func (g *Gate) joinInBackground(s *session) {
 	}
 	run.Spawn("relay join", func() {
 		defer s.joining.Store(false)
-		for backoff := RetryInterval; g.draining.Err() == nil && len(s.Saved(ownGroup)) > 0; backoff = min(2*backoff, maxJoinBackoff) {
+		backoff := run.Backoff{Min: RetryInterval, Max: maxJoinBackoff}
+		for g.draining.Err() == nil && len(s.Saved(ownGroup)) > 0 {
 			if master := g.Master(); master != "" {
 				_, err := g.join(g.draining, s, g.acquire(s), master)
 				g.release(s)
@@ -144,7 +145,7 @@ func (g *Gate) joinInBackground(s *session) {
 					return
 				}
 			}
-			run.Sleep(g.draining, g.Clock, backoff)
+			backoff.Sleep(g.draining, g.Clock)
 		}
 	})
 }

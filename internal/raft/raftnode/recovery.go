@@ -27,7 +27,8 @@ const candidateSpacing = Timeout / 5
 // backoff grows to 10 s, cannot be configured, and does not end when the voter returns. Heartbeats fail as usual.
 func (g *gate) AppendEntries(id raft.ServerID, at raft.ServerAddress, request *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	isHeartbeat := request.PrevLogEntry == 0 && len(request.Entries) == 0
-	for pause := minAppendRetryPause; ; pause = min(2*pause, maxAppendRetryPause) {
+	backoff := run.Backoff{Min: minAppendRetryPause, Max: maxAppendRetryPause}
+	for {
 		err := g.NetworkTransport.AppendEntries(id, at, request, resp)
 		if err == nil || isHeartbeat {
 			return err
@@ -35,7 +36,7 @@ func (g *gate) AppendEntries(id raft.ServerID, at raft.ServerAddress, request *r
 		select {
 		case <-g.stopped:
 			return err
-		case <-g.n.Clock.After(pause):
+		case <-g.n.Clock.After(backoff.Next()):
 		}
 		if !g.n.replicatesTo(id, request.Term) {
 			return err

@@ -92,7 +92,8 @@ func (se *session) stayJoined(broker string) {
 	broker = strings.Clone(broker)
 	se.watched[broker] = true
 	run.Spawn("relay rejoin", func() {
-		for backoff := minRejoinBackoff; se.keepsWatching(broker); backoff = min(2*backoff, maxRejoinBackoff) {
+		backoff := run.Backoff{Min: minRejoinBackoff, Max: maxRejoinBackoff}
+		for se.keepsWatching(broker) {
 			changed := se.server.cfg.Cluster.BrokersChanged()
 			if closed, err := se.rejoin(broker); err == nil {
 				select {
@@ -100,9 +101,9 @@ func (se *session) stayJoined(broker string) {
 				case <-changed:
 				case <-se.ctx.Done():
 				}
-				backoff = minRejoinBackoff
+				backoff.Reset()
 			}
-			run.Sleep(se.ctx, se.server.cfg.Clock, backoff)
+			backoff.Sleep(se.ctx, se.server.cfg.Clock)
 		}
 	})
 }
