@@ -14,6 +14,7 @@ import (
 
 	"rocketd/internal/base/run"
 	"rocketd/protocol"
+	"rocketd/protocol/compression"
 	"rocketd/protocol/message"
 )
 
@@ -26,33 +27,33 @@ const (
 )
 
 // largeBodyFormats lists the format that every version of a client decodes when the encoding is GZIP. The Rust and PHP
-// clients ignore the encoding, so they and unknown clients get formatPlain.
-var largeBodyFormats = map[protocol.Language]bodyFormat{
-	protocol.LangJava:   formatZlib,
-	protocol.LangCPP:    formatZlib,
-	protocol.LangPython: formatZlib,
-	protocol.LangGo:     formatGzip,
-	protocol.LangDotNet: formatGzip,
-	protocol.LangNodeJS: formatGzip,
+// clients ignore the encoding, so they and unknown clients get compression.Plain.
+var largeBodyFormats = map[protocol.Language]compression.Format{
+	protocol.LangJava:   compression.Zlib,
+	protocol.LangCPP:    compression.Zlib,
+	protocol.LangPython: compression.Zlib,
+	protocol.LangGo:     compression.Gzip,
+	protocol.LangDotNet: compression.Gzip,
+	protocol.LangNodeJS: compression.Gzip,
 }
 
-// bodyFor returns the body of m in a form that the client decodes, or errTooLarge.
+// bodyFor returns the body of m in a form that the client decodes, or compression.ErrTooLarge.
 func bodyFor(who *caller, m *message.Message) ([]byte, v2.Encoding, error) {
 	if m.SysFlag&message.FlagCompressed == 0 {
 		return m.Body, v2.Encoding_IDENTITY, nil
 	}
-	format := formatPlain
+	format := compression.Plain
 	body, err := decompress(m.Body, maxPlainBody)
-	if errors.Is(err, errTooLarge) {
+	if errors.Is(err, compression.ErrTooLarge) {
 		format = largeBodyFormats[who.sdk()]
 		body, err = convertBody(m.Body, format)
 	}
 	switch {
-	case err == nil && format == formatPlain:
+	case err == nil && format == compression.Plain:
 		return body, v2.Encoding_IDENTITY, nil
 	case err == nil:
 		return body, v2.Encoding_GZIP, nil
-	case !errors.Is(err, errTooLarge): // a corrupt GZIP body would make some clients drop the whole response
+	case !errors.Is(err, compression.ErrTooLarge): // a corrupt GZIP body would make some clients drop the whole response
 		return m.Body, v2.Encoding_IDENTITY, nil
 	case who.sdk() == protocol.LangJava && who.versionAtLeast(javaReadsAllFormatsSince):
 		return m.Body, v2.Encoding_GZIP, nil
@@ -63,7 +64,7 @@ func bodyFor(who *caller, m *message.Message) ([]byte, v2.Encoding, error) {
 // bodyToStore converts a gzip body to zlib, which the sysFlag declares and remoting consumers decode. The C++ client
 // already sends zlib with the encoding GZIP.
 func bodyToStore(m *v2.Message) []byte {
-	if m.GetSystemProperties().GetBodyEncoding() == v2.Encoding_GZIP && formatOf(m.Body) == formatGzip {
+	if m.GetSystemProperties().GetBodyEncoding() == v2.Encoding_GZIP && compression.FormatOf(m.Body) == compression.Gzip {
 		if converted, err := gzipToZlib(m.Body); err == nil {
 			return converted
 		}
@@ -100,7 +101,8 @@ func (r *receiveCall) acquireDecompression(ctx context.Context) error {
 	unread := callerOf(ctx).conn.Backlog
 	unread.AddWaiting(r.bytes)
 	defer unread.AddWaiting(-r.bytes)
-	for pause := time.Millisecond; ; pause = min(2*pause, overloadPause) {
+	backoff := run.Backoff{Min: time.Millisecond, Max: overloadPause}
+	for {
 		if err := r.server.decompressions.Acquire(ctx, 1); err != nil {
 			return err
 		}
@@ -108,6 +110,6 @@ func (r *receiveCall) acquireDecompression(ctx context.Context) error {
 			return nil
 		}
 		r.server.decompressions.Release(1)
-		run.Sleep(ctx, wall, pause)
+		backoff.Sleep(ctx, wall)
 	}
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// compression.go: converts message bodies between compression formats, with limits on memory and CPU time. Java:
-// CompressorFactory.
+// compression.go: converts message bodies between compression formats, with limits on memory and CPU time.
 
 package proxy
 
@@ -16,18 +15,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4"
-)
-
-type bodyFormat int
-
-const (
-	formatPlain bodyFormat = iota
-	formatZlib
-	formatGzip
-	formatLZ4
-	formatZstd
+	"rocketd/protocol/compression"
 )
 
 const (
@@ -42,50 +30,35 @@ const (
 	maxGrowth       = 16 << 20  // how many bytes a conversion may add to a body, whose result is held in memory
 )
 
-var errTooLarge = errors.New("the decompressed body is too large")
-
-// formatOf identifies a compressed body by its first bytes, because the sysFlag has no value for gzip.
-func formatOf(body []byte) bodyFormat {
-	switch {
-	case bytes.HasPrefix(body, []byte("\x1f\x8b")):
-		return formatGzip
-	case bytes.HasPrefix(body, []byte("\x04\x22\x4d\x18")):
-		return formatLZ4
-	case bytes.HasPrefix(body, []byte("\x28\xb5\x2f\xfd")):
-		return formatZstd
-	}
-	return formatZlib
-}
-
-// convertBody converts a compressed body to formatPlain, formatZlib or formatGzip.
-func convertBody(body []byte, to bodyFormat) ([]byte, error) {
-	switch from := formatOf(body); {
-	case to == formatPlain:
+// convertBody converts a compressed body to compression.Plain, compression.Zlib or compression.Gzip.
+func convertBody(body []byte, to compression.Format) ([]byte, error) {
+	switch from := compression.FormatOf(body); {
+	case to == compression.Plain:
 		return decompress(body, len(body)+maxGrowth)
 	case from == to:
-		if err := decompressTo(io.Discard, body); !errors.Is(err, errTooLarge) {
+		if err := decompressTo(io.Discard, body); !errors.Is(err, compression.ErrTooLarge) {
 			return body, err
 		}
 		return body, nil
-	case from == formatZlib:
+	case from == compression.Zlib:
 		return zlibToGzip(body)
-	case from == formatGzip:
+	case from == compression.Gzip:
 		return gzipToZlib(body)
 	}
 	return recompress(body, to)
 }
 
-// decompress returns the content of a compressed body, or errTooLarge if it exceeds maxBytes.
+// decompress returns the content of a compressed body, or compression.ErrTooLarge if it exceeds maxBytes.
 func decompress(body []byte, maxBytes int) ([]byte, error) {
 	out := &limitedBuffer{maxBytes: maxBytes}
 	err := decompressTo(out, body)
 	return out.buffer.Bytes(), err
 }
 
-func recompress(body []byte, to bodyFormat) ([]byte, error) {
+func recompress(body []byte, to compression.Format) ([]byte, error) {
 	out := &limitedBuffer{maxBytes: len(body) + maxGrowth}
 	var compressor io.WriteCloser
-	if to == formatGzip {
+	if to == compression.Gzip {
 		compressor, _ = gzip.NewWriterLevel(out, gzip.BestSpeed) // fails only for an invalid level
 	} else {
 		compressor, _ = zlib.NewWriterLevel(out, zlib.BestSpeed)
@@ -128,46 +101,15 @@ func gzipToZlib(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if in.Len() > 0 { // further gzip members follow
-		return recompress(body, formatZlib)
+		return recompress(body, compression.Zlib)
 	}
 	return slices.Concat([]byte(zlibHeader), body[start:len(body)-gzipTrailerBytes], sum.Sum(nil)), nil
 }
 
-func decompressTo(out io.Writer, body []byte) (err error) {
-	var plain io.Reader
-	switch formatOf(body) {
-	case formatZstd:
-		return decompressZstd(out, body)
-	case formatLZ4:
-		plain = lz4.NewReader(bytes.NewReader(body))
-	case formatGzip:
-		plain, err = gzip.NewReader(bytes.NewReader(body))
-	default:
-		plain, err = zlib.NewReader(bytes.NewReader(body))
-	}
-	if err == nil {
-		_, err = copyLimited(out, plain)
-	}
-	return err
-}
-
-func decompressZstd(out io.Writer, body []byte) error {
-	// At the levels above 19, Java declares a window of up to 128 MiB even for a small body, and the decoder would
-	// allocate it. A smaller window decodes every body that fits into it. See RFC 8878, 3.1.1.1.
-	const flagsAt, windowAt, singleSegment, maxWindow = 4, 5, 0x20, (maxWindowLog - 10) << 3
-	if len(body) > windowAt && body[flagsAt]&singleSegment == 0 && body[windowAt] > maxWindow {
-		body = slices.Clone(body)
-		body[windowAt] = maxWindow
-	}
-	plain, err := zstd.NewReader(bytes.NewReader(body),
-		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(1<<maxWindowLog))
-	if err != nil {
-		return err
-	}
-	defer plain.Close()
-	size, err := copyLimited(out, plain)
-	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || (err != nil && size >= 1<<maxWindowLog) {
-		return errTooLarge
+func decompressTo(out io.Writer, body []byte) error {
+	size, err := compression.Copy(out, body, maxDecompressed+1, maxWindowLog)
+	if size > maxDecompressed {
+		return compression.ErrTooLarge
 	}
 	return err
 }
@@ -175,12 +117,12 @@ func decompressZstd(out io.Writer, body []byte) error {
 func copyLimited(out io.Writer, plain io.Reader) (int64, error) {
 	size, err := io.Copy(out, io.LimitReader(plain, maxDecompressed+1))
 	if size > maxDecompressed {
-		err = errTooLarge
+		err = compression.ErrTooLarge
 	}
 	return size, err
 }
 
-// limitedBuffer is a buffer whose Write fails with errTooLarge beyond maxBytes.
+// limitedBuffer is a buffer whose Write fails with compression.ErrTooLarge beyond maxBytes.
 type limitedBuffer struct {
 	buffer   bytes.Buffer
 	maxBytes int
@@ -188,7 +130,7 @@ type limitedBuffer struct {
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.buffer.Len()+len(p) > b.maxBytes {
-		return 0, errTooLarge
+		return 0, compression.ErrTooLarge
 	}
 	return b.buffer.Write(p)
 }

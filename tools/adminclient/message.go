@@ -8,21 +8,16 @@ package adminclient
 import (
 	"bytes"
 	"cmp"
-	"compress/gzip"
-	"compress/zlib"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4"
-
 	"rocketd/compat"
+	"rocketd/protocol/compression"
 	"rocketd/protocol/message"
 )
 
@@ -60,32 +55,11 @@ func (m *Message) Unpack(maxBytes int64) {
 	if m.SysFlag&message.FlagCompressed == 0 || maxBytes == 0 {
 		return
 	}
-	r, err := m.decompressor()
-	if err != nil {
-		return
+	const windowLog = 24 // 16 MiB, the largest body that the console shows
+	var body bytes.Buffer
+	if _, err := compression.Copy(&body, m.Body, maxBytes, windowLog); err == nil {
+		m.Body, m.SysFlag = body.Bytes(), m.SysFlag&^message.FlagCompressed
 	}
-	defer func() { _ = r.Close() }() // ReadAll has already reported any error
-	if body, err := io.ReadAll(io.LimitReader(r, maxBytes)); err == nil {
-		m.Body, m.SysFlag = body, m.SysFlag&^message.FlagCompressed
-	}
-}
-
-func (m *Message) decompressor() (io.ReadCloser, error) {
-	const maxWindowBytes = 16 << 20
-	compressed := bytes.NewReader(m.Body)
-	switch kind := m.SysFlag & message.CompressMask; {
-	case kind == message.CompressLZ4:
-		return io.NopCloser(lz4.NewReader(compressed)), nil
-	case kind == message.CompressZSTD:
-		r, err := zstd.NewReader(compressed, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindowBytes))
-		if err != nil {
-			return nil, err
-		}
-		return r.IOReadCloser(), nil
-	case bytes.HasPrefix(m.Body, []byte("\x1f\x8b")): // gRPC clients compress with gzip
-		return gzip.NewReader(compressed)
-	}
-	return zlib.NewReader(compressed)
 }
 
 // ID returns the unique ID that the producer assigned, or the offset message ID if there is none.

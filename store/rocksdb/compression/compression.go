@@ -15,7 +15,7 @@ import (
 
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4"
+	"github.com/pierrec/lz4/v4"
 )
 
 // These limit what a damaged size can allocate. Data blocks have up to 128 KiB.
