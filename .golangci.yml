@@ -24,8 +24,8 @@ linters:
       rules:
         replacements:
           deny:
-            - pkg: encoding/json
-              desc: "use compat/fastjson: clients send and expect fastjson's dialect"
+            - pkg: encoding/json$
+              desc: "use compat/fastjson for what clients or Java read or write, and encoding/json/v2 for a new format that only rocketd reads"
             - pkg: log
               desc: "use the injected zerolog.Logger"
             - pkg: io/ioutil
