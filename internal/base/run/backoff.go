@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+// backoff.go: the pauses between retries.
+
 package run
 
 import (

@@ -64,8 +64,7 @@ func (m *outgoing) compress(format int32, size int) {
 	switch format {
 	case message.CompressLZ4:
 		frames := lz4.NewWriter(&out)
-		frames.BlockMaxSize = 64 << 10
-		w = frames
+		w, err = frames, frames.Apply(lz4.BlockSizeOption(lz4.Block64Kb))
 	case message.CompressZSTD:
 		w, err = zstd.NewWriter(&out, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(64<<10))
 	case compressGzip:
