@@ -141,7 +141,9 @@ func (b *Broker) pullFilter(cfg *Config, h *protocol.PullHeader, sub *protocol.S
 // expression returns the compiled SQL92 expression of a pull, from its header or from the group's heartbeats. For an
 // expression from heartbeats it also returns a filter on the Bloom filter bitmap. As in Java, an invalid expression in
 // the header matches every message; the matcher is then nil.
-func (b *Broker) expression(cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool) (metadata.Matcher, func(*store.ExtUnit) bool, error) {
+func (b *Broker) expression(
+	cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool,
+) (metadata.Matcher, func(*store.ExtUnit) bool, error) {
 	if holds || h.SysFlag&protocol.PullFlagSubscription != 0 {
 		switch {
 		case sub.SubString == "":

@@ -41,7 +41,8 @@ func defaultLimitSettings() LimitSettings {
 }
 
 func (s *LimitSettings) validateLimits() error {
-	return errors.Join(ratelimit.CheckRules("sendLimits", s.SendLimits), ratelimit.CheckRules("consumeLimits", s.ConsumeLimits), ratelimit.CheckRules("queryLimits", s.QueryLimits))
+	return errors.Join(ratelimit.CheckRules("sendLimits", s.SendLimits),
+		ratelimit.CheckRules("consumeLimits", s.ConsumeLimits), ratelimit.CheckRules("queryLimits", s.QueryLimits))
 }
 
 func (b *Broker) newLimits(cfg *Config) *ratelimit.Limits {

@@ -76,7 +76,9 @@ func runAdmin(t *testing.T, c *target.Cluster, line string) string {
 	t.Helper()
 	require.NoError(t, os.WriteFile(filepath.Join(c.Home, "conf", "tools.yml"), []byte("accessKey: the-admin\nsecretKey: the-admin-pw\n"), 0o600))
 	var out, errs bytes.Buffer
-	mqadmin.Main(append(strings.Fields(line), "-n", c.Names.Addr), &out, &errs, func(name string) string { return map[string]string{"ROCKETMQ_HOME": c.Home}[name] })
+	mqadmin.Main(append(strings.Fields(line), "-n", c.Names.Addr), &out, &errs, func(name string) string {
+		return map[string]string{"ROCKETMQ_HOME": c.Home}[name]
+	})
 	require.Empty(t, errs.String(), line)
 	return out.String()
 }

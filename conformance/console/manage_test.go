@@ -30,7 +30,8 @@ func (s *site) topicConfig(addr, name string) *protocol.TopicConfig {
 }
 
 func (s *site) groupConfig(addr, name string) *protocol.GroupConfig {
-	table, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+	table, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr,
+		adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 	require.NoError(s.t, err)
 	return table.SubscriptionGroupTable[name]
 }
@@ -69,7 +70,8 @@ func TestKeepChangesOnlyTheGivenOptions(t *testing.T) {
 		topic := protocol.NewTopicConfig("orders", 3, 2, 4)
 		topic.TopicSysFlag, topic.Attributes["message.type"] = protocol.TopicFlagUnit, "FIFO"
 		require.Equal(t, topic, topics.TopicConfigTable["orders"])
-		groups, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+		groups, err := adminclient.Decode[protocol.GroupConfigTable](s.admin.CallBroker(addr,
+			adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 		require.NoError(t, err)
 		g := groups.SubscriptionGroupTable["billing"]
 		require.Equal(t, []any{true, int32(3), int32(2), "7"}, []any{g.ConsumeMessageOrderly, g.RetryMaxTimes, g.RetryQueueNums, g.Attributes["priority.factor"]})

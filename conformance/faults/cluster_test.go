@@ -196,7 +196,9 @@ func (c *cluster) admin(t *testing.T) *adminclient.Admin {
 	}
 	client := remoting.NewClient(cfg, nil, zerolog.Nop(), nil)
 	t.Cleanup(func() { _ = client.Close() })
-	return &adminclient.Admin{Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {}}
+	return &adminclient.Admin{
+		Ctx: context.Background(), Client: client, Names: c.names, Clock: clockwork.NewRealClock(), Timeout: 20 * time.Second, Warn: func(error) {},
+	}
 }
 
 func await(t *testing.T, what string, condition func() bool) {

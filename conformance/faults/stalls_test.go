@@ -136,7 +136,8 @@ var stallFaults = []fault{
 		c := s.wireConsumer("app", protocol.ConsumePop, "*")
 		s.repeat(time.Second, func(context.Context) {
 			receipt := protocol.PopReceipt{PopTimeMs: s.clock.Now().UnixMilli() - 45_000, InvisibleMs: 30_000, Retry: "0", BrokerName: "broker-a"}
-			_, _ = c.a.CallBroker(s.master, adminclient.Request(protocol.AckMessage, protocol.AckHeader{ConsumerGroup: s.group, Topic: s.topic, ExtraInfo: receipt.String()}))
+			_, _ = c.a.CallBroker(s.master,
+				adminclient.Request(protocol.AckMessage, protocol.AckHeader{ConsumerGroup: s.group, Topic: s.topic, ExtraInfo: receipt.String()}))
 		})
 	}},
 	{name: "consumers mix clustering and broadcasting", want: "models-differ/GROUP", level: critical, says: "but app clustering", inject: func(s *scene) {

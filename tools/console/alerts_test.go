@@ -47,7 +47,9 @@ func (c *alertingCluster) run(t *testing.T, d time.Duration) (alerts []string) {
 	c.sent = nil
 	for range d / alertingInterval {
 		c.clock.Advance(alertingInterval)
-		c.snapshot = doctor.Look(adminclient.Admin{Ctx: t.Context(), Client: &c.Cluster, Names: []string{admintest.Names}, Clock: c.clock, Timeout: time.Minute}, c.snapshot)
+		c.snapshot = doctor.Look(adminclient.Admin{
+			Ctx: t.Context(), Client: &c.Cluster, Names: []string{admintest.Names}, Clock: c.clock, Timeout: time.Minute,
+		}, c.snapshot)
 		// broker-b has no topics on purpose
 		c.snapshot.Findings = slices.DeleteFunc(c.snapshot.Findings, func(f doctor.Finding) bool { return f.Kind == "topics-differ" })
 		c.alerter.observe(c.snapshot)

@@ -83,7 +83,9 @@ func (rq *request) planDeleteTopic() (*plan, error) {
 	inCluster := *t
 	inCluster.Parts = slices.DeleteFunc(slices.Clone(t.Parts), func(p doctor.Part) bool { return p.Broker.Cluster != cluster })
 	stats := rq.queryTopicStats(&inCluster, rq.searchBudget())
-	p := &plan{title: i18n.T("Delete topic {1}", name), back: "topics", destructive: true, commands: []string{rq.command("deleteTopic", "-c", cluster, "-t", name)}}
+	p := &plan{
+		title: i18n.T("Delete topic {1}", name), back: "topics", destructive: true, commands: []string{rq.command("deleteTopic", "-c", cluster, "-t", name)},
+	}
 	p.Tiles = []tile{
 		{i18n.T("Messages"), sum(stats.stored, stats.unreachable)}, {i18n.T("Newest"), rq.age(stats.newestMs)}, {i18n.T("Consumer groups"), text(len(t.Readers))},
 	}

@@ -69,7 +69,8 @@ func (rq *request) group() (*page, error) {
 	p.Charts = rq.chartsOf("", g.Name)
 	p.Tiles = []tile{
 		{i18n.T("Lag"), sum(lag, unreachable)}, {i18n.T("In flight"), sum(inflight, unreachable)}, {i18n.T("Oldest"), durationCell(rq.oldest(g))},
-		{i18n.T("Delivered/s"), rates.delivered}, {i18n.T("Consumed/s"), rates.consumed}, {i18n.T("Failed/s"), rates.failed}, {i18n.T("Consumers"), rq.consumerCount(g)},
+		{i18n.T("Delivered/s"), rates.delivered}, {i18n.T("Consumed/s"), rates.consumed},
+		{i18n.T("Failed/s"), rates.failed}, {i18n.T("Consumers"), rq.consumerCount(g)},
 	}
 	consumers, owners := rq.consumerTable(g)
 	if !isLite {
@@ -126,7 +127,8 @@ func (rq *request) queueTable(g *doctor.Group, offsets map[protocol.MessageQueue
 // consumerTable lists a group's consumers, and maps each queue to its consumer if that one responds in time.
 func (rq *request) consumerTable(g *doctor.Group) (section, map[protocol.MessageQueue]cell) {
 	s := section{Title: i18n.T("Consumers"), Empty: i18n.T("No consumer is connected."), Columns: []column{
-		textColumn(i18n.T("Client")), textColumn(i18n.T("Address")), textColumn(i18n.T("Version")), textColumn(i18n.T("Started")), textColumn(i18n.T("Subscriptions")),
+		textColumn(i18n.T("Client")), textColumn(i18n.T("Address")), textColumn(i18n.T("Version")),
+		textColumn(i18n.T("Started")), textColumn(i18n.T("Subscriptions")),
 	}}
 	if g.Unasked {
 		s.Empty = unknown.Text

@@ -85,7 +85,9 @@ func (b faultyBroker) Call(ctx context.Context, addr string, req *protocol.Comma
 }
 
 func (b faultyBroker) run(t *testing.T) (c *Console, log *testkit.LogBuffer) {
-	b.Cluster, log = &admintest.Cluster{Brokers: map[string]*admintest.Broker{"a:1": {Name: "a", Groups: map[string]*admintest.Group{"g": {}}}}}, new(testkit.LogBuffer)
+	b.Cluster, log = &admintest.Cluster{
+		Brokers: map[string]*admintest.Broker{"a:1": {Name: "a", Groups: map[string]*admintest.Group{"g": {}}}},
+	}, new(testkit.LogBuffer)
 	c = New(web.DefaultConsoleConfig(), Deps{Broker: b, Clock: clockwork.NewRealClock(), Log: zerolog.New(log)})
 	require.NoError(t, c.client.Close())
 	c.client = b

@@ -144,7 +144,8 @@ func (rq *request) groupProgress(b *doctor.Broker, r resetRequest) (offsets map[
 	case err != nil:
 		return nil, 0, err
 	case consumers.MessageModel == protocol.Broadcasting:
-		return nil, 0, reject(http.StatusConflict, i18n.T("Broadcasting consumers store their own offsets, so no preview is possible. Use mqadmin resetOffsetByTime."))
+		return nil, 0, reject(http.StatusConflict,
+			i18n.T("Broadcasting consumers store their own offsets, so no preview is possible. Use mqadmin resetOffsetByTime."))
 	}
 	return stats.OffsetTable, len(consumers.ConnectionSet), nil
 }

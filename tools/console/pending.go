@@ -195,7 +195,10 @@ func (rq *request) readTimers(b *doctor.Broker, w *pendingMessages) error {
 	seen, now, lowest := map[string]bool{}, rq.Clock.Now(), max(begin, end-maxTimersRead)
 	for inTime := rq.searchBudget(); err == nil && end > lowest && inTime(); end -= adminclient.PullBatch {
 		var batch []*adminclient.Message
-		err = rq.Read(b.Addr, mq, max(end-adminclient.PullBatch, begin), end, func(m *adminclient.Message) bool { m.Body, batch = nil, append(batch, m); return true })
+		err = rq.Read(b.Addr, mq, max(end-adminclient.PullBatch, begin), end, func(m *adminclient.Message) bool {
+			m.Body, batch = nil, append(batch, m)
+			return true
+		})
 		for _, m := range slices.Backward(batch) {
 			_, recalls := m.Property(message.PropTimerDelUniqKey)
 			key, topic, left := i18n.Shorten(m.ID(), 80)+decimal(dueMs(m)), strings.Clone(realTopic(m)), time.UnixMilli(dueMs(m)).Sub(now)

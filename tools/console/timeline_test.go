@@ -50,8 +50,9 @@ func TestATraceHidesPropertiesWithoutConsoleBodies(t *testing.T) {
 	s.configure("enablePropertyFilter=true")
 	m := s.send(0, "secret-body", "region=secret-region;")
 	s.commit("orders", 0)
-	s.call(adminclient.Request(protocol.HeartBeat, protocol.Empty{}), `{"clientID":"one","consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_PASSIVELY",`+
-		`"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"orders","expressionType":"SQL92","subString":"region = 'us'","subVersion":1}]}]}`)
+	s.call(adminclient.Request(protocol.HeartBeat, protocol.Empty{}),
+		`{"clientID":"one","consumerDataSet":[{"groupName":"billing","consumeType":"CONSUME_PASSIVELY",`+
+			`"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"orders","expressionType":"SQL92","subString":"region = 'us'","subVersion":1}]}]}`)
 	s.responses = map[int32]any{protocol.GetConsumerRunningInfo: protocol.SystemError}
 	for _, s.console.cfg.ConsoleBodies = range []bool{true, false} {
 		for _, path := range []string{"trace?group=billing&key=" + m.ID(), "message?id=" + m.MsgID} {

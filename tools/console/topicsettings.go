@@ -70,7 +70,8 @@ func topicSettings() []setting[protocol.TopicConfig] {
 
 // topicConfigAt returns a topic's configuration on a Broker, or nil if the Broker does not have the topic.
 func (rq *request) topicConfigAt(addr, name string) (*protocol.TopicConfig, error) {
-	cfg, err := adminclient.Decode[protocol.TopicConfig](rq.CallBroker(addr, adminclient.Request(protocol.GetTopicConfig, protocol.GetTopicConfigHeader{Topic: name})))
+	cfg, err := adminclient.Decode[protocol.TopicConfig](rq.CallBroker(addr,
+		adminclient.Request(protocol.GetTopicConfig, protocol.GetTopicConfigHeader{Topic: name})))
 	switch code := adminclient.CodeOf(err); {
 	case code == protocol.TopicNotExist:
 		return nil, nil

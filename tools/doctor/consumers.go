@@ -79,7 +79,8 @@ func allocationDiffers(s *Snapshot, g *Group) *Finding {
 	if shared {
 		f.What, f.Evidence = i18n.T("two consumers hold queue {1}/{2} of {3}, so both get its messages", mq.BrokerName, mq.QueueID, mq.Topic), g.reported.allocation(mq.Topic)
 	} else {
-		f.What, f.Evidence = i18n.T("consumers use different allocation strategies"), i18n.T("{1} uses {2}, but {3} uses {4}.", a.id, a.strategy(), b.id, b.strategy())
+		f.What, f.Evidence = i18n.T("consumers use different allocation strategies"), i18n.T("{1} uses {2}, but {3} uses {4}.",
+			a.id, a.strategy(), b.id, b.strategy())
 	}
 	return f
 }

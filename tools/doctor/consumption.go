@@ -50,7 +50,8 @@ func (s *Snapshot) findBlockages() {
 		if g == nil || r.Cause == diagnostics.CauseRateLimit && g.Oldest < s.limits.MessageAge { // throttling alone is normal
 			continue
 		}
-		if r.Request == diagnostics.HeartbeatRequest && r.Cause == diagnostics.CauseNoGroup && (r.broker.ID != adminclient.MasterID || slices.Contains(g.Brokers, r.broker)) {
+		if r.Request == diagnostics.HeartbeatRequest && r.Cause == diagnostics.CauseNoGroup &&
+			(r.broker.ID != adminclient.MasterID || slices.Contains(g.Brokers, r.broker)) {
 			continue // the group has been created since, or a slave has yet to copy it
 		}
 		g.blocked = cmp.Or(g.blocked, s.blockageOf(r))

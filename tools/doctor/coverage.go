@@ -94,7 +94,8 @@ func (s *Snapshot) describeServerGaps() {
 		s.Unchecked = append(s.Unchecked, i18n.T("Brokers that failed before the first check, and requests for missing topics: Java NameServers do not record them"))
 	}
 	if names := namesWhere(s.AllServing(), func(b *Broker) (string, bool) { return b.Name, b.Err == nil && b.report == nil }); names != nil {
-		s.Unchecked = append(s.Unchecked, i18n.T("Rejected requests and unacknowledged messages on Brokers that do not record them, such as Java Brokers: {1}", names))
+		s.Unchecked = append(s.Unchecked,
+			i18n.T("Rejected requests and unacknowledged messages on Brokers that do not record them, such as Java Brokers: {1}", names))
 	}
 	unread := namesWhere(s.Brokers, func(b *Broker) (string, bool) {
 		return b.Name, b.ID == adminclient.MasterID && b.Err == nil && b.hasUsers && !b.accountsRead

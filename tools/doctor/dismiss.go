@@ -84,7 +84,8 @@ func Dismiss(a *adminclient.Admin, f Finding, by string, duration time.Duration)
 
 // Undismiss undoes a dismissal.
 func Undismiss(a *adminclient.Admin, id string) error {
-	if a.CallAllNameServers(adminclient.Request(protocol.DeleteKVConfig, protocol.DeleteKVConfigHeader{Namespace: dismissalNamespace, Key: dismissalKey(id)})) == nil {
+	if a.CallAllNameServers(adminclient.Request(protocol.DeleteKVConfig,
+		protocol.DeleteKVConfigHeader{Namespace: dismissalNamespace, Key: dismissalKey(id)})) == nil {
 		return nil
 	}
 	// a tombstone overrides copies that were not deleted
@@ -139,13 +140,15 @@ func (l *collector) readDismissals() {
 	}
 	for _, id := range slices.Sorted(maps.Keys(latest)) {
 		stored := latest[id]
-		d := Dismissal{ID: id, By: stored.By, At: time.UnixMilli(stored.AtMs), level: map[string]Level{Warning.String(): Warning, Critical.String(): Critical}[stored.Level]}
+		d := Dismissal{
+			ID: id, By: stored.By, At: time.UnixMilli(stored.AtMs), level: map[string]Level{Warning.String(): Warning, Critical.String(): Critical}[stored.Level],
+		}
 		if d.decommissions = stored.Decommissions; stored.UntilMs != 0 {
 			d.Until = time.UnixMilli(stored.UntilMs)
 		}
 		l.Dismissed = append(l.Dismissed, d)
 	}
-	l.Dismissed = slices.DeleteFunc(l.Dismissed, func(d Dismissal) bool { return d.level == OK || !d.Until.IsZero() && !l.At.Before(d.Until) })
+	l.Dismissed = slices.DeleteFunc(l.Dismissed, func(d Dismissal) bool { return d.level == OK || (!d.Until.IsZero() && !l.At.Before(d.Until)) })
 }
 
 // dismissal returns the dismissal of a finding, or nil.

@@ -197,5 +197,5 @@ func (s *Snapshot) PendingObservation() (wait time.Duration) {
 
 // Unsure reports whether a problem is suspected but not yet confirmed, so the cluster cannot be called healthy yet.
 func (s *Snapshot) Unsure() bool {
-	return s.Unconfirmed > 0 || s.At.Sub(s.firstAt) < s.limits.Stall && s.PendingObservation() > 0
+	return s.Unconfirmed > 0 || (s.At.Sub(s.firstAt) < s.limits.Stall && s.PendingObservation() > 0)
 }

@@ -22,7 +22,8 @@ func noConsumers(s *Snapshot, g *Group) *Finding {
 	}
 	f := &Finding{
 		Kind: "no-consumers", Level: Warning, What: i18n.T("lag of {1}, and no consumer is connected", g.Lag), Evidence: g.lagEvidence(),
-		Remedy: i18n.T("Start the consumers. If the group is no longer used, delete it with deleteSubGroup."), Command: i18n.Command("consumerProgress", "-g", g.Name),
+		Remedy:  i18n.T("Start the consumers. If the group is no longer used, delete it with deleteSubGroup."),
+		Command: i18n.Command("consumerProgress", "-g", g.Name),
 	}
 	// A batch job shuts down between its runs, and usually pulls.
 	switch left := g.seen; {

@@ -26,7 +26,8 @@ func (l *collector) readRoutes() {
 	if l.NamesErr != nil {
 		return
 	}
-	kv, err := adminclient.Decode[protocol.KVTable](l.CallNameServer(adminclient.Request(protocol.GetKVListByNamespace, protocol.KVListHeader{Namespace: routestate.Namespace})))
+	kv, err := adminclient.Decode[protocol.KVTable](l.CallNameServer(adminclient.Request(protocol.GetKVListByNamespace,
+		protocol.KVListHeader{Namespace: routestate.Namespace})))
 	if err != nil {
 		return // normal for a cluster without cross-cluster replication
 	}

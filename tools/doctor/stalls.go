@@ -84,7 +84,7 @@ func (s *Snapshot) explainStalls(g *Group) {
 		if q.stall == nil || q.stall.cause == ownOffsets {
 			continue
 		}
-		if q.stall.level = Warning; q.stall.severity == criticalNow || q.stall.severity == criticalAfterJob && still >= s.limits.Job {
+		if q.stall.level = Warning; q.stall.severity == criticalNow || (q.stall.severity == criticalAfterJob && still >= s.limits.Job) {
 			q.stall.level = Critical
 		}
 		if q.stall.cause == "retrying" {

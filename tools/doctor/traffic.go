@@ -137,8 +137,9 @@ func topicsUnread(s *Snapshot) (found []*Finding) {
 		f := &Finding{
 			Level: Warning, Subject: name, Topic: name, What: i18n.T("receives messages, but no consumer group subscribes to it"),
 			Evidence: i18n.T("Its oldest message is {1} old, and its newest {2}.", millis(u.OldestMs), millis(u.NewestMs)),
-			Remedy:   i18n.T("Start a consumer, or check the consumers' topic name, namespace and NameServer address. If nobody needs to read it, dismiss this finding."),
-			Command:  i18n.Command("topicStatus", "-t", name),
+			Remedy: i18n.T(
+				"Start a consumer, or check the consumers' topic name, namespace and NameServer address. If nobody needs to read it, dismiss this finding."),
+			Command: i18n.Command("topicStatus", "-t", name),
 		}
 		if len(s.rejectionsOf(diagnostics.RejectedHeartbeat)) > 0 {
 			f.cause, f.Remedy = "heartbeats", i18n.T("The heartbeats of a client are rejected, so its consumer may be running without being registered. Fix that first.")

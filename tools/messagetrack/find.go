@@ -116,7 +116,7 @@ func (t *Tracer) search(q Query) (found []*adminclient.Message, searched int, no
 	began, results := t.Admin.Clock.Now(), make([][]*adminclient.Message, len(topics))
 	var left, capped atomic.Int64
 	adminclient.Each(topics, func(i int, topic string) {
-		if !t.mayRead(topic) || i >= named && t.SearchTime > 0 && t.Admin.Clock.Since(began) > t.SearchTime {
+		if !t.mayRead(topic) || (i >= named && t.SearchTime > 0 && t.Admin.Clock.Since(began) > t.SearchTime) {
 			left.Add(1)
 			return
 		}
@@ -242,7 +242,8 @@ func (t *Tracer) missing(q Query, searched int, elsewhere []*adminclient.Message
 		return o
 	}
 	if topics = slices.DeleteFunc(topics, func(name string) bool { return t.Cluster.Topic(name).System || !t.mayRead(name) }); len(topics) > 0 {
-		o.add(i18n.T("The search covers system topics for delayed, half and retried messages, and topics such as {1}.", strings.Join(first(maxDetails, topics), ", ")))
+		o.add(i18n.T("The search covers system topics for delayed, half and retried messages, and topics such as {1}.",
+			strings.Join(first(maxDetails, topics), ", ")))
 	}
 	o.add(i18n.T("Possible causes that leave no record: the send failed in the client or went to another topic or cluster, the topic was deleted, or the ID or key is mistyped. Check the producer's SendResult."))
 	return o

@@ -200,7 +200,8 @@ func (g *groupTrace) progress(m *adminclient.Message, p position, complete bool)
 		}
 		return o
 	case p.hasOffset && p.next > p.end:
-		return outcome(Unknown, doctor.Warning, i18n.T("offset is beyond the end of the queue"), i18n.T("The offset is {1}, but the queue ends at {2}.", p.next, p.end))
+		return outcome(Unknown, doctor.Warning, i18n.T("offset is beyond the end of the queue"),
+			i18n.T("The offset is {1}, but the queue ends at {2}.", p.next, p.end))
 	case passed:
 		return g.passed(m, p, consumers, caveats, complete)
 	case g.group.Online == nil && !g.group.Unasked && !reads && p.next == 0 && m.Topic == g.topic:
@@ -248,7 +249,7 @@ func (g *groupTrace) passed(m *adminclient.Message, p position, consumers *consu
 		o.addCaveat(i18n.T("The discards of {1} could not be read: {2}", b.Name, b.err))
 	case b.report == nil:
 		o.addCaveat(i18n.T("{1} is a Java Broker, which does not record offset resets or where a new group has started.", b.Name))
-	case number(b.status["bootTimestamp"]) > m.StoreTimestampMs || addrErr == nil && addr != m.StoreHost || b.ID != adminclient.MasterID:
+	case number(b.status["bootTimestamp"]) > m.StoreTimestampMs || (addrErr == nil && addr != m.StoreHost) || b.ID != adminclient.MasterID:
 		o.addCaveat(i18n.T("{1} may lack records of skips and unacknowledged pops from before its last restart or failover.", b.Name))
 	}
 	if !p.reportsPops && !p.isLite {

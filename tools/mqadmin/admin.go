@@ -206,7 +206,9 @@ func (t *tool) session(ctx context.Context, o parsedOptions) *session {
 		client: remoting.NewClient(client, nil, zerolog.Nop(), t.Dial),
 		rand:   rand.New(rand.NewPCG(uint64(t.Clock.Now().UnixNano()), 0)), // only for queue selection and message IDs
 	}
-	s.Admin = adminclient.Admin{Ctx: ctx, Client: s.client, Clock: t.Clock, Timeout: adminclient.CallTimeout, UnpackBytes: maxUnpackedBytes, Warn: s.warn, Fail: s.fail}
+	s.Admin = adminclient.Admin{
+		Ctx: ctx, Client: s.client, Clock: t.Clock, Timeout: adminclient.CallTimeout, UnpackBytes: maxUnpackedBytes, Warn: s.warn, Fail: s.fail,
+	}
 	for _, addr := range strings.Split(servers, ";") {
 		if addr = strings.TrimSpace(addr); addr != "" {
 			s.Names = append(s.Names, addr)

@@ -156,7 +156,7 @@ func (s *session) addReviews(cluster *doctor.Snapshot, q messagetrack.Query, ans
 				o.Findings, _ = cluster.About(o.Group)
 			}
 			pending := slices.Contains([]string{messagetrack.Waiting, messagetrack.InFlight, messagetrack.Retrying}, o.State) && o.Findings == nil
-			if o.Group == "" || g != nil && o.State != messagetrack.Consumed && !g.Broadcasts() && !pending {
+			if o.Group == "" || (g != nil && o.State != messagetrack.Consumed && !g.Broadcasts() && !pending) {
 				continue
 			}
 			if _, done := reviews[o.Group]; !done && len(reviews) < maxReviews {

@@ -91,7 +91,8 @@ func (d *drainSession) readersAt(name, addr string, topics []string) (map[string
 	}
 	readers := map[string][]string{}
 	for _, topic := range topics {
-		list, err := adminclient.Decode[protocol.GroupList](d.CallBroker(addr, adminclient.Request(protocol.QueryTopicConsumeByWho, protocol.TopicConsumersHeader{Topic: topic})))
+		list, err := adminclient.Decode[protocol.GroupList](d.CallBroker(addr,
+			adminclient.Request(protocol.QueryTopicConsumeByWho, protocol.TopicConsumersHeader{Topic: topic})))
 		if err != nil {
 			return nil, err
 		}

@@ -22,7 +22,8 @@ func updateKvConfigCommand() *command {
 }
 
 func updateKvConfig(s *session, o parsedOptions) error {
-	err := s.CallAllNameServers(adminclient.Request(protocol.PutKVConfig, protocol.PutKVConfigHeader{Namespace: o.text("s"), Key: o.text("k"), Value: o.text("v")}))
+	err := s.CallAllNameServers(adminclient.Request(protocol.PutKVConfig,
+		protocol.PutKVConfigHeader{Namespace: o.text("s"), Key: o.text("k"), Value: o.text("v")}))
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,8 @@ func deleteKvConfigCommand() *command {
 }
 
 func deleteKvConfig(s *session, o parsedOptions) error {
-	if err := s.CallAllNameServers(adminclient.Request(protocol.DeleteKVConfig, protocol.DeleteKVConfigHeader{Namespace: o.text("s"), Key: o.text("k")})); err != nil {
+	if err := s.CallAllNameServers(adminclient.Request(protocol.DeleteKVConfig,
+		protocol.DeleteKVConfigHeader{Namespace: o.text("s"), Key: o.text("k")})); err != nil {
 		return err
 	}
 	s.printf("delete kv config from namespace success.\n")
@@ -69,7 +71,8 @@ func updateOrderConf(s *session, o parsedOptions) error {
 	result := orderConf{Topic: o.text("t"), OrderConf: o.text("v")}
 	switch o.text("m") {
 	case "get":
-		resp, err := s.CallNameServer(adminclient.Request(protocol.GetKVConfig, protocol.GetKVConfigHeader{Namespace: protocol.NamespaceOrderTopic, Key: result.Topic}))
+		resp, err := s.CallNameServer(adminclient.Request(protocol.GetKVConfig,
+			protocol.GetKVConfigHeader{Namespace: protocol.NamespaceOrderTopic, Key: result.Topic}))
 		if err != nil {
 			return err
 		}

@@ -226,7 +226,8 @@ func (s *session) mergeOrder(topic, broker, order string) error {
 }
 
 func (s *session) putOrder(topic, order string) error {
-	return s.CallAllNameServers(adminclient.Request(protocol.PutKVConfig, protocol.PutKVConfigHeader{Namespace: protocol.NamespaceOrderTopic, Key: topic, Value: order}))
+	return s.CallAllNameServers(adminclient.Request(protocol.PutKVConfig,
+		protocol.PutKVConfigHeader{Namespace: protocol.NamespaceOrderTopic, Key: topic, Value: order}))
 }
 
 func (s *session) orderInCluster(cluster string, cfg *protocol.TopicConfig, byAddr map[string]*protocol.TopicConfig) error {

@@ -113,7 +113,8 @@ func (c *cluster) readKV(ctx context.Context) (*kvState, error) {
 	for i, addr := range c.nameServers {
 		tables[i].addr = addr
 		wg.Go(func() {
-			errs[i] = c.callAt(ctx, addr, protocol.NewRequest(protocol.GetKVListByNamespace, &protocol.KVListHeader{Namespace: routestate.Namespace}), &tables[i].KVTable)
+			errs[i] = c.callAt(ctx, addr,
+				protocol.NewRequest(protocol.GetKVListByNamespace, &protocol.KVListHeader{Namespace: routestate.Namespace}), &tables[i].KVTable)
 		})
 	}
 	wg.Wait()

@@ -243,7 +243,8 @@ const javaProxyTopic = "DefaultHeartBeatSyncerTopic"
 
 // IsSystemGroup reports whether a consumer group belongs to the servers or their tools.
 func IsSystemGroup(name string) bool {
-	return message.IsSystemGroup(name) || name == adminclient.SeenGroup || name == "CID_"+javaProxyTopic || hasPrefix(name, routestate.GroupPrefix, message.LMQPrefix)
+	return message.IsSystemGroup(name) || name == adminclient.SeenGroup ||
+		name == "CID_"+javaProxyTopic || hasPrefix(name, routestate.GroupPrefix, message.LMQPrefix)
 }
 
 func hasPrefix(name string, prefixes ...string) bool {

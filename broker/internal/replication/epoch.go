@@ -89,7 +89,7 @@ func (e *Epoch) awaitEnd(ctx context.Context) error {
 	}
 	for {
 		state, leads, changed := e.voter.Look()
-		if state.Epoch != e.state.Epoch || leads && !e.isMaster {
+		if state.Epoch != e.state.Epoch || (leads && !e.isMaster) {
 			return ErrEpochOver
 		}
 		select {

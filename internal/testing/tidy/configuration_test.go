@@ -176,7 +176,8 @@ func TestConfigurationPageHasEveryPrintedKey(t *testing.T) {
 		return text
 	}
 	for title, cfg := range map[string]any{
-		"Broker": broker.Config{}, "NameServer": namesrv.Config{}, "Controller": controller.Settings{}, "Proxy": proxy.Config{}, "Replication route": replicator.Config{},
+		"Broker": broker.Config{}, "NameServer": namesrv.Config{}, "Controller": controller.Settings{},
+		"Proxy": proxy.Config{}, "Replication route": replicator.Config{},
 	} {
 		text := part(title)
 		if title == "Broker" || title == "NameServer" {

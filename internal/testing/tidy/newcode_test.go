@@ -8,6 +8,7 @@ import (
 	"go/parser"
 	"go/token"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -32,6 +33,9 @@ func TestNewCodeHasShortLinesAndExplicitPrecedence(t *testing.T) {
 	exempt := map[string]bool{}
 	for line := range strings.Lines(string(out)) {
 		exempt[collapseSpaces(line)] = true
+		if utf8.RuneCountInString(strings.TrimSuffix(line, "\n")) > maxLineLength {
+			exempt[withoutNames(line)] = true
+		}
 	}
 	for _, f := range sources(t) {
 		for _, problem := range lineProblems(f, exempt) {
@@ -50,20 +54,35 @@ func TestLineProblems(t *testing.T) {
 		"var _ =  old && b || c",
 		"//" + strings.Repeat("长", maxLineLength-2),
 		"//" + strings.Repeat("x", maxLineLength-1),
+		`var _ = renamed.T("` + strings.Repeat("x", maxLineLength) + `")`,
+		`var _ = renamed.T("` + strings.Repeat("y", maxLineLength) + `")`,
 	}, "\n")}
 	var err error
 	f.ast, err = parser.ParseFile(f.fset, f.path, f.text, 0)
 	require.NoError(t, err)
 	var places []string
-	for _, problem := range lineProblems(f, map[string]bool{"var _ = old && b || c": true}) {
+	exempt := map[string]bool{"var _ = old && b || c": true, withoutNames(`var _ = old.T("` + strings.Repeat("x", maxLineLength) + `")`): true}
+	for _, problem := range lineProblems(f, exempt) {
 		places = append(places, strings.Fields(problem)[0])
 	}
-	require.ElementsMatch(t, []string{"p.go:2", "p.go:5", "p.go:8"}, places)
+	require.ElementsMatch(t, []string{"p.go:2", "p.go:5", "p.go:8", "p.go:10"}, places)
 }
 
 // collapseSpaces keeps a line exempt when gofmt only indents or aligns it differently.
 func collapseSpaces(line string) string {
 	return strings.Join(strings.Fields(line), " ")
+}
+
+var stringOrName = regexp.MustCompile(`//.*|"(?:[^"\\]|\\.)*"|\w+`)
+
+// withoutNames masks the identifiers of a line, so that a rename does not make a line that was already too long a new one.
+func withoutNames(line string) string {
+	return stringOrName.ReplaceAllStringFunc(collapseSpaces(line), func(word string) string {
+		if word[0] == '"' || word[0] == '/' {
+			return word
+		}
+		return "_"
+	})
 }
 
 // lineProblems describes the lines that are too long, or that mix && and || without parentheses.
@@ -76,7 +95,7 @@ func lineProblems(f goFile, exempt map[string]bool) []string {
 		}
 	}
 	for i, line := range lines {
-		if length := utf8.RuneCountInString(line); length > maxLineLength {
+		if length := utf8.RuneCountInString(line); length > maxLineLength && !exempt[withoutNames(line)] {
 			report(i+1, fmt.Sprintf("has %d characters, more than %d", length, maxLineLength))
 		}
 	}

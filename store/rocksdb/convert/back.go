@@ -33,7 +33,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 	}
 	var needsRecovery bool
 	err := c.run(discardRejectedStart, checkOneCopy, checkBack, checkImported, func(c *conversion) error {
-		needsRecovery = c.crashed && !c.log.JavaRanLast() || c.exists(layout.RecoveryFile)
+		needsRecovery = (c.crashed && !c.log.JavaRanLast()) || c.exists(layout.RecoveryFile)
 		return nil
 	})
 	if err == nil && needsRecovery {

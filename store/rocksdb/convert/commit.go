@@ -184,7 +184,7 @@ func (c *conversion) moveOriginals(names []string) error {
 		err := vfs.MkdirAllSync(c.FS, path.Dir(to))
 		switch dir := strings.TrimSuffix(name, "/CURRENT"); {
 		case err != nil || !c.exists(name):
-		case (dir == layout.GuardDir || dir == v2Dir) && c.hasGuard(dir) || c.failure != nil:
+		case ((dir == layout.GuardDir || dir == v2Dir) && c.hasGuard(dir)) || c.failure != nil:
 		case name == layout.GuardDir || name == v2Dir:
 			if err = errors.Join(move(c.FS, from, to), c.FS.SyncDir(path.Dir(to))); err == nil {
 				err = c.installGuard(name)

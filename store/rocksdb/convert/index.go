@@ -13,7 +13,7 @@ import (
 func dropIndex(c *conversion) error {
 	_, set := c.Keys["indexFileWriteEnable"]
 	inRocksDB, inFiles := c.on("indexRocksDBEnable"), !set || c.on("indexFileWriteEnable")
-	if !c.Store.MessageIndexEnable || inRocksDB && inFiles || c.exists(layout.RecoveryFile) {
+	if !c.Store.MessageIndexEnable || (inRocksDB && inFiles) || c.exists(layout.RecoveryFile) {
 		return nil
 	}
 	keys := 0
