@@ -165,12 +165,12 @@ func (n *messageNeeds) storedMessage(field string, oneOf protocol.Actions, parse
 		if err != nil {
 			return nil, protocol.Errorf(protocol.SystemError, "%s=%.64q is not a valid message offset or id", field, text)
 		}
-		m, err := n.store().Message(phyOffset)
+		m, err := store.HeaderOnly(n.store().Message(phyOffset))
 		if err == nil && !n.isQueued(m) {
 			err = store.ErrNotFound
 		}
 		if errors.Is(err, store.ErrNotFound) && phyOffset < n.store().Marks().Min {
-			m, err = n.verifiedMessage(phyOffset) // from the archive, which has no forged records
+			m, err = store.HeaderOnly(n.verifiedMessage(phyOffset)) // from the archive, which has no forged records
 		}
 		if errors.Is(err, store.ErrNotFound) {
 			return nil, n.missingMessage(c.Request(), noRecord, phyOffset)

@@ -84,7 +84,7 @@ func (b *Broker) messagesByKey(h *protocol.QueryMessageHeader, unique, unconfirm
 	for _, phyOffset := range found {
 		rec, err := b.store.Record(phyOffset)
 		if errors.Is(err, store.ErrNotFound) {
-			continue // the message's commit log segment has been deleted
+			continue // the message is damaged, or its commit log segment has been deleted
 		}
 		if err != nil {
 			return nil, b.readError(err)
@@ -107,8 +107,12 @@ func (b *Broker) messagesByKey(h *protocol.QueryMessageHeader, unique, unconfirm
 const noRecord = "can not find message by the offset, "
 
 func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.Empty, error) {
-	rec, err := b.store.VerifiedRecord(h.PhyOffset)
-	if errors.Is(err, store.ErrNotFound) || err == nil && b.hasExpired(rec) {
+	read := b.store.VerifiedRecord
+	if h.Raw {
+		read = b.store.VerifiedRawRecord
+	}
+	rec, err := read(h.PhyOffset)
+	if isMissing(err) || (err == nil && b.hasExpired(rec)) {
 		return nil, cmp.Or(b.checkRejoined(c.Request().Code), b.missingMessage(c.Request(), noRecord, h.PhyOffset))
 	}
 	if err != nil {

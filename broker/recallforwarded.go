@@ -36,7 +36,7 @@ func wasRecalledIn(s *store.Store, h *protocol.SendHeader) bool {
 	}
 	var sent, recalled []string // due times; with a relative delay, the forwarded copy can have another
 	for _, phyOffset := range found {
-		m, err := s.Message(phyOffset)
+		m, err := store.HeaderOnly(s.Message(phyOffset))
 		if err != nil {
 			return false
 		}

@@ -282,17 +282,9 @@ func (b *Broker) consumedOffsets(topic string) map[int32]int64 {
 // tombstonesFrom returns the commit log offset before which no record exists that a tombstone would have to hide.
 func (b *Broker) tombstonesFrom() int64 { return min(b.store.Marks().Min, b.archive.Start()) }
 
-// archivedMessage returns the message at a queue offset, or nil if the archive does not have it.
+// archivedMessage is a method because the store is opened after its callers are created.
 func (b *Broker) archivedMessage(topic string, queueID int32, offset int64) (*message.Message, error) {
-	rec, err := b.archive.RecordAt(topic, queueID, offset)
-	if rec == nil {
-		return nil, err
-	}
-	m := new(message.Message)
-	if err := message.DecodeRecord(append([]byte(nil), rec...), m); err != nil {
-		return nil, err
-	}
-	return m, nil
+	return b.store.ArchivedMessage(topic, queueID, offset)
 }
 
 // expiresWithoutDeletion returns a function that reports whether min offsets can rise while no commit log file is deleted.

@@ -143,7 +143,7 @@ func (b *Broker) open() error {
 		OnArrive: b.onArrival,
 		OnFlush:  b.replication.OnFlush, OnQueueRecreated: b.replication.OnQueueRecreated,
 
-		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, ExpiryMs: b.expiryMs, Archive: b.archive,
+		FilterBits: b.filterBits, HasWaitingBefore: b.hasWaitingBefore, ExpiryMs: b.expiryMs, Archive: b.archive, Discard: b.accounting.Discard,
 		RepairsUnsaved: func() bool { return b.replication.RepairsUnsaved() || b.archive.DeletedQueuesUnsaved() },
 
 		OnLightQueuesDeleted: b.onLightQueuesDeleted, BeforeLightSnapshot: b.saveOffsetsForLightSnapshot, Reopens: b.lifecycle.restarts,

@@ -13,7 +13,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strconv"
 
 	"rocketd/broker/internal/groupcommit"
@@ -50,7 +49,7 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 		return nil, failure.BrokerPermission.Errorf(protocol.NoPermission, "the broker[%s] sending message is forbidden", cfg.BrokerIP1)
 	}
 	if group.RetryQueueNums <= 0 {
-		m, _ := b.verifiedMessage(h.PhyOffset) // an unreadable message is reported without its topic
+		m, _ := store.HeaderOnly(b.verifiedMessage(h.PhyOffset)) // a missing message is reported without its topic
 		b.accounting.DiscardSentBack(c, h.Group, m)
 		return nil, nil
 	}
@@ -59,7 +58,7 @@ func (b *Broker) sendBack(ctx context.Context, c *remoting.Call, h *protocol.Sen
 		return nil, err
 	}
 	m, err := b.verifiedMessage(h.PhyOffset)
-	if errors.Is(err, store.ErrNotFound) || err == nil && b.positions.MayBeReused(h.PhyOffset) && isOtherMessage(m, h.OriginMsgID) {
+	if isMissing(err) || (err == nil && b.positions.MayBeReused(h.PhyOffset) && isOtherMessage(m, h.OriginMsgID)) {
 		return nil, b.missingMessage(c.Request(), noSentBackRecord, h.PhyOffset)
 	}
 	if err != nil {

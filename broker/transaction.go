@@ -22,7 +22,6 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/store"
 )
 
 // TransactionSettings configures transactional messages.
@@ -154,7 +153,7 @@ func (b *Broker) recordOutcome(c *remoting.Call, half *message.Message, h *proto
 // halfMessage returns the half message that a commit or rollback refers to.
 func (b *Broker) halfMessage(h *protocol.EndTransactionHeader) (*message.Message, error) {
 	half, err := b.verifiedMessage(h.CommitLogOffset)
-	if errors.Is(err, store.ErrNotFound) || err == nil && half.Topic != message.HalfTopic {
+	if isMissing(err) || (err == nil && half.Topic != message.HalfTopic) {
 		return nil, protocol.Errorf(protocol.SystemError, "Find prepared transaction message failed")
 	}
 	if err != nil {

@@ -4,7 +4,18 @@
 
 package broker
 
-import "rocketd/protocol/message"
+import (
+	"errors"
+
+	"rocketd/protocol/message"
+	"rocketd/store"
+)
+
+// isMissing reports whether a read has found no record. The error for a damaged record goes to the client as it is.
+func isMissing(err error) bool {
+	_, damaged := errors.AsType[*store.DamagedError](err)
+	return errors.Is(err, store.ErrNotFound) && !damaged
+}
 
 // verifiedMessage returns the message at a client-supplied commit log offset, after checking that a record starts
 // there.

@@ -26,4 +26,6 @@ type QueryMessageResult struct {
 type ViewMessageHeader struct {
 	Topic     string `rmq:"topic,omitempty" names:"topic"`
 	PhyOffset int64  `rmq:"offset,required"`
+	// Raw requests the record even if its body is damaged. A slave compares it with its own copy.
+	Raw bool `rmq:"rocketdRaw,omitempty"`
 }

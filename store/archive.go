@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rocketd/internal/base/vfs"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
 	"rocketd/store/archive"
 )
@@ -125,11 +126,31 @@ func (l archiveLog) HasRecords(e archive.Extent) bool {
 		return false
 	}
 	for at := e.End - 1; at >= e.First; at-- {
-		if at, _, _ = q.lastFilled(e.First, at); at >= e.First && !l.s.healer.hasLost(q, at) {
+		if at, _, _ = q.lastFilled(e.First, at); at >= e.First && !l.s.healer.hasLost(q, at) && !l.hasLeftOut(q, at) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasLeftOut reports whether AppendRecords has skipped the record at a queue offset. It reads the record again, because a
+// truncation may have replaced it.
+func (l archiveLog) hasLeftOut(q *queue, offset int64) bool {
+	u, ok := q.entry(offset)
+	if !ok || !l.s.damage.unarchived.has(u.phyOffset) {
+		return false
+	}
+	_, err := l.s.Record(u.phyOffset)
+	return errors.Is(err, ErrNotFound)
+}
+
+// leaveOut reports a damaged record that no consumer will find in the archive.
+func (l archiveLog) leaveOut(q *queue, offset, phyOffset int64) {
+	if l.s.damage.unarchived.add(phyOffset) {
+		d, at := diagnostics.Unreadable(q.topic, "", q.id, offset, 1)
+		d.Remark += ", which was not archived"
+		l.s.deps.Discard.Record(d, at)
+	}
 }
 
 func (l archiveLog) AppendRecords(buf []byte, e archive.Extent, limit int) (_ []byte, next int64, err error) {
@@ -161,7 +182,11 @@ func (l archiveLog) AppendRecords(buf []byte, e archive.Extent, limit int) (_ []
 					if seg == nil || seg.base != e.PhyOffset-e.PhyOffset%seg.size || !recordOf(rec, e.Topic, e.QueueID, next, u.phyOffset) {
 						return errCorruptEntry
 					}
-					buf = append(buf, rec...)
+					if s.verify(rec) == nil {
+						buf = append(buf, rec...)
+					} else {
+						l.leaveOut(q, next, u.phyOffset)
+					}
 				}
 				next++
 			}

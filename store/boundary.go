@@ -16,7 +16,14 @@ import (
 
 // VerifiedRecord is like Record, for an untrusted offset sent by a client. It also returns ErrNotFound for a forged
 // record that is embedded in another record. Unlike Record, it reads the archive too.
-func (s *Store) VerifiedRecord(phyOffset int64) ([]byte, error) { return s.readRecord(phyOffset, true) }
+func (s *Store) VerifiedRecord(phyOffset int64) ([]byte, error) {
+	return s.verified(s.VerifiedRawRecord(phyOffset))
+}
+
+// VerifiedRawRecord is RawRecord for an untrusted offset.
+func (s *Store) VerifiedRawRecord(phyOffset int64) ([]byte, error) {
+	return s.readRecord(phyOffset, true)
+}
 
 // isQueued reports whether a consume queue entry points to v, which proves that v is not embedded in another record.
 func (s *Store) isQueued(v *message.View) bool {

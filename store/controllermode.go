@@ -55,7 +55,7 @@ func (s *Store) RecordBefore(phyOffset int64) (record []byte, at int64, err erro
 	if at < 0 {
 		return nil, 0, nil
 	}
-	record, err = s.Record(at)
+	record, err = s.RawRecord(at)
 	return record, at, err
 }
 

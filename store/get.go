@@ -64,7 +64,8 @@ type Batch struct {
 	Count                            int
 	Bytes                            int
 	LastPhyOffset                    int64 // commit log offset in the last consume queue entry that was scanned
-	Lost                             int64 // scanned entries whose record is damaged
+	Lost                             int64 // scanned offsets that have no record, such as a gap in the archive
+	Unreadable                       int64 // damaged records that were skipped; they are consecutive, from the requested offset on
 
 	buffers   [][]byte
 	pins      []*segment
@@ -305,19 +306,25 @@ func (s *Store) collect(q *queue, r *GetRequest, b *Batch) error {
 				pagedIn = i + s.log.cold.pageInBatch(r, scratch.entries[i:n], filtered>>i)
 			}
 			back := u.phyOffset < b.LastPhyOffset && !u.isBlank() // a queue's physical offsets must ascend
-			if correct && (back || u.phyOffset >= skipBelow && filtered>>i&1 == 0) {
-				skipBelow, correct = s.addRecord(r, b, u, skipBelow, back)
-			}
+			found := entryHandled
 			if !correct {
+				found = entryCorrupt
+			} else if back || (u.phyOffset >= skipBelow && filtered>>i&1 == 0) {
+				skipBelow, found = s.addRecord(r, b, u, skipBelow, back)
+			}
+			if found == entryCorrupt {
 				if b.Count > 0 {
 					return nil // return the records before the corrupt entry
 				}
 				if err := s.onCorruptEntry(q, offset); !errors.Is(err, errLost) {
 					return err
 				}
-				b.Status = MessageWasRemoving
+				found = recordDamaged
 			}
-			if !correct || u.isBlank() {
+			if found == recordDamaged && !b.skipDamaged(r) {
+				return nil
+			}
+			if u.isBlank() {
 				b.Lost++
 			}
 			b.LastPhyOffset = u.phyOffset
@@ -328,17 +335,37 @@ func (s *Store) collect(q *queue, r *GetRequest, b *Batch) error {
 	return nil
 }
 
-// addRecord adds the record of entry u to b if it matches the filters, and reports whether the entry is correct. If the
-// record's segment was deleted, it returns the end of that segment as the new skipBelow. If the entry points backwards
-// in the commit log (back), its tag code is not trusted either.
-func (s *Store) addRecord(r *GetRequest, b *Batch, u cqEntry, skipBelow int64, back bool) (int64, bool) {
+// skipDamaged counts the record at b.NextOffset as unreadable. If the batch has passed other messages, it returns false and the
+// batch must end there, so that the next read reports the exact offsets.
+func (b *Batch) skipDamaged(r *GetRequest) bool {
+	if b.NextOffset != r.Offset+b.Unreadable {
+		return false
+	}
+	b.Unreadable++
+	b.Status = NoMatchedMessage
+	return true
+}
+
+// entryResult is what addRecord has found at a consume queue entry.
+type entryResult int
+
+const (
+	entryHandled  entryResult = iota // the record was added, filtered out, or deleted by retention
+	entryCorrupt                     // the entry does not point to its record
+	recordDamaged                    // the entry is correct, but the record fails verify
+)
+
+// addRecord adds the record of entry u to b if it matches the filters and is intact. If the record's segment was deleted, it
+// returns the end of that segment as the new skipBelow. If the entry points backwards in the commit log (back), its tag code is
+// not trusted either.
+func (s *Store) addRecord(r *GetRequest, b *Batch, u cqEntry, skipBelow int64, back bool) (int64, entryResult) {
 	lost := isExtAddress(u.tagsCode) // the extension with the tag code is lost; use the record's tags
 	filtered := r.MatchTags != nil && !lost && !r.MatchTags(u.tagsCode)
 	if filtered && !back {
 		if b.Count == 0 {
 			b.Status = NoMatchedMessage
 		}
-		return skipBelow, true
+		return skipBelow, entryHandled
 	}
 	rec, seg := b.slice(s.log, u.phyOffset, int64(u.size))
 	if seg == nil {
@@ -346,26 +373,29 @@ func (s *Store) addRecord(r *GetRequest, b *Batch, u cqEntry, skipBelow int64, b
 			b.Status = MessageWasRemoving
 		}
 		if u.isBlank() {
-			return skipBelow, true
+			return skipBelow, entryHandled
 		}
 		if back || !s.removed(u) {
-			return skipBelow, false
+			return skipBelow, entryCorrupt
 		}
-		return u.phyOffset - u.phyOffset%s.log.fileSize + s.log.fileSize, true
+		return u.phyOffset - u.phyOffset%s.log.fileSize + s.log.fileSize, entryHandled
 	}
 	if !recordOf(rec, r.Topic, r.QueueID, b.NextOffset, u.phyOffset) {
-		return skipBelow, false
+		return skipBelow, entryCorrupt
 	}
 	if filtered || r.MatchRecord != nil && !r.MatchRecord(rec) || lost && r.MatchTags != nil && !r.MatchTags(tagsCodeOf(message.RecordProperties(rec))) {
 		if b.Count == 0 {
 			b.Status = NoMatchedMessage
 		}
-		return skipBelow, true
+		return skipBelow, entryHandled
+	}
+	if s.verify(rec) != nil {
+		return skipBelow, recordDamaged
 	}
 	vfs.Touch(rec)
 	b.add(rec, seg, u.phyOffset)
 	b.Status = Found
-	return -1, true
+	return -1, entryHandled
 }
 
 // recordOf reports whether rec is the record that belongs at the given queue offset. Entries of light message queues
@@ -441,9 +471,12 @@ func (s *Store) MatchRecord(phyOffset int64, fn func(rec []byte) bool) (matches 
 	return matches && err == nil
 }
 
-// Record returns a copy of the record at a physical offset, or ErrNotFound if no record starts there. The offset must
-// come from a consume queue, the index or a Receipt; use VerifiedRecord for offsets sent by clients.
-func (s *Store) Record(phyOffset int64) ([]byte, error) { return s.readRecord(phyOffset, false) }
+// Record returns a copy of the record at a physical offset, ErrNotFound if no record starts there, or a *DamagedError. The offset
+// must come from a consume queue, the index or a Receipt; use VerifiedRecord for offsets sent by clients.
+func (s *Store) Record(phyOffset int64) ([]byte, error) { return s.verified(s.RawRecord(phyOffset)) }
+
+// RawRecord is like Record, but also returns a damaged record. It is for comparing commit logs, never for a delivery or a copy.
+func (s *Store) RawRecord(phyOffset int64) ([]byte, error) { return s.readRecord(phyOffset, false) }
 
 func (s *Store) readRecord(phyOffset int64, verify bool) ([]byte, error) {
 	if s.closed.Load() {
@@ -488,9 +521,12 @@ func (s *Store) record(phyOffset int64, verify bool) ([]byte, error) {
 	return append([]byte(nil), rec...), nil
 }
 
-// Message returns the decoded message at a commit log offset, or ErrNotFound. The offset must not come from a client.
+// Message returns the decoded result of Record. The offset must not come from a client.
 func (s *Store) Message(phyOffset int64) (*message.Message, error) {
-	rec, err := s.Record(phyOffset)
+	return decoded(s.Record(phyOffset))
+}
+
+func decoded(rec []byte, err error) (*message.Message, error) {
 	if err != nil {
 		return nil, err
 	}

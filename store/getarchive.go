@@ -56,6 +56,8 @@ func (s *Store) collectArchived(in reach, r *GetRequest, b *Batch) error {
 		b.Status, b.NextOffset = MessageWasRemoving, s.corrected(r.Offset, b.NextOffset)
 		if b.Lost = b.NextOffset - r.Offset; b.Lost == 0 {
 			b.Status = OffsetTooSmall
+		} else if chunk.InObject && len(rest) == len(chunk.Records) { // the upload has left them out
+			b.Status, b.Unreadable, b.Lost = NoMatchedMessage, b.Lost, 0
 		}
 		return nil
 	}
@@ -73,6 +75,10 @@ func (s *Store) collectArchived(in reach, r *GetRequest, b *Batch) error {
 		}
 		if r.MatchTags != nil && !r.MatchTags(tagsCodeOf(message.RecordProperties(rec))) || r.MatchRecord != nil && !r.MatchRecord(rec) {
 			run = nil
+		} else if s.verify(rec) != nil { // releases up to 0.3.0 archived damaged records
+			if !b.skipDamaged(r) {
+				break
+			}
 		} else {
 			if run == nil {
 				run, b.buffers = rec[:0], append(b.buffers, nil)
@@ -114,4 +120,13 @@ func (s *Store) archivedRecord(phyOffset int64) ([]byte, error) {
 		err = ErrNotFound
 	}
 	return append([]byte(nil), rec...), err
+}
+
+// ArchivedMessage returns the message at a queue offset below the commit log. Its errors are those of Message.
+func (s *Store) ArchivedMessage(topic string, queueID int32, offset int64) (*message.Message, error) {
+	rec, err := s.deps.Archive.RecordAt(topic, queueID, offset)
+	if rec == nil && err == nil {
+		err = ErrNotFound
+	}
+	return decoded(s.verified(slices.Clone(rec), err))
 }

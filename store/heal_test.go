@@ -172,7 +172,7 @@ func TestALostRecordIsSkipped(t *testing.T) {
 	}
 	require.EqualValues(t, 1, h.s.healer.lostEntries.Load(), h.log.String())
 	b, _ = mustGet(t, h.s, GetRequest{Topic: "T", Offset: 100, MaxMsgs: 1})
-	require.EqualValues(t, 1, b.Lost)
+	require.EqualValues(t, 1, b.Unreadable)
 	passes := strings.Count(h.log.String(), "reading the commit log")
 	for range 5 {
 		_, ms = mustGet(t, h.s, GetRequest{Topic: "T", Offset: 100, MaxMsgs: 1})

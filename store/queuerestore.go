@@ -42,7 +42,7 @@ func (s *Store) RestoreQueue(topic string, id int32, first, end int64, fetch fun
 func (s *Store) restoreEntry(topic string, id int32, offset int64, unit QueueUnit) error {
 	u := cqEntry{phyOffset: unit.PhyOffset, size: unit.Size, tagsCode: unit.TagsCode}
 	if isExtAddress(u.tagsCode) { // the master has lost the extension
-		if record, err := s.Record(u.phyOffset); err == nil {
+		if record, err := s.RawRecord(u.phyOffset); err == nil {
 			u.tagsCode = tagsCodeOf(message.RecordProperties(record))
 		}
 	}

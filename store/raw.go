@@ -50,7 +50,8 @@ func (s *Store) LastAppend() (end, storeMs int64) {
 	return s.log.parsed, s.log.lastStoreMs
 }
 
-// LastRecord returns a copy of the newest complete record and its offset, or nil if there is none.
+// LastRecord returns a copy of the newest complete record and its offset, or nil if there is none. Like RawRecord, it does not
+// verify the body.
 func (s *Store) LastRecord() (record []byte, phyOffset int64, err error) {
 	l := s.log
 	l.mu.Lock()
@@ -77,7 +78,7 @@ func (s *Store) LastRecord() (record []byte, phyOffset int64, err error) {
 	if err != nil || phyOffset < 0 {
 		return nil, 0, err
 	}
-	record, err = s.Record(phyOffset)
+	record, err = s.RawRecord(phyOffset)
 	return record, phyOffset, err
 }
 

@@ -333,7 +333,7 @@ func (r *recovery) start(segs []*segment) int64 {
 	}
 	if r.shutdown == shutdownClean {
 		if r.newest.size > 0 {
-			if _, err := r.s.Record(r.newest.phyOffset); err == nil {
+			if _, err := r.s.RawRecord(r.newest.phyOffset); err == nil {
 				return r.newest.phyOffset - int64(r.s.log.frame)
 			}
 		}

@@ -28,6 +28,7 @@ import (
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/vfs"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/store/archive"
 )
 
@@ -78,6 +79,8 @@ type Deps struct {
 	Restoring bool
 	// Archive keeps messages beyond the commit log. The caller runs it. It may be nil.
 	Archive *archive.Archive
+	// Discard records the damaged messages that are left out of the archive. It may be nil.
+	Discard diagnostics.DiscardFunc
 }
 
 // Arrival describes a message that has just become readable.
@@ -121,6 +124,7 @@ type Store struct {
 	index      *keyIndex    // nil if messageIndexEnable=false
 	checkpoint *checkpoint
 	marker     *marker
+	damage     knownDamage
 
 	closed   atomic.Bool
 	failure  atomic.Pointer[error] // a fatal disk error; nothing more may be written

@@ -39,8 +39,8 @@ type exporter struct {
 	unreadable []error
 }
 
-// Export calls visit for each selected record, in the order of its queue. It continues after a missing or damaged object or
-// block, and returns an error for each in unreadable.
+// Export calls visit for each selected record, in the order of its queue. It continues after a missing or damaged object,
+// block or record, and returns an error for each in unreadable.
 func (c *Contents) Export(ctx context.Context, s Selection, progress Progress, visit func(record []byte) error) (unreadable []error, err error) {
 	names, deletedAt := slices.Clone(c.history.storedBefore(s.ToMs)), c.Deleted[s.Topic]
 	if s.Unserved {
@@ -100,7 +100,7 @@ func (e *exporter) flush(ctx context.Context, before int64) error {
 				e.fail(b.object, fmt.Errorf("queue %d, offsets %d to %d: %w", b.id, b.first, b.end-1, failures[i]))
 			} else if failures[i] != nil {
 				return fmt.Errorf("failed to read %s: %w", b.object, failures[i])
-			} else if err := e.export(b.id, blocks[i]); err != nil {
+			} else if err := e.export(b, blocks[i]); err != nil {
 				return err
 			}
 		}
@@ -108,15 +108,17 @@ func (e *exporter) flush(ctx context.Context, before int64) error {
 	return nil
 }
 
-func (e *exporter) export(queueID int32, r *records) error {
+func (e *exporter) export(b placedBlock, r *records) error {
 	for i := range r.starts {
 		record := r.at(i)
 		phyOffset, storeMs := message.RecordPhyOffset(record), message.RecordStoreTimestamp(record)
-		if phyOffset < e.nextPhy[queueID] || storeMs < e.FromMs || storeMs >= e.ToMs {
+		if phyOffset < e.nextPhy[b.id] || storeMs < e.FromMs || storeMs >= e.ToMs {
 			continue
 		}
-		e.nextPhy[queueID] = phyOffset + 1
-		if err := e.visit(record); err != nil {
+		e.nextPhy[b.id] = phyOffset + 1
+		if err := new(message.View).Parse(record, true); err != nil {
+			e.fail(b.object, fmt.Errorf("queue %d, offset %d: %w", b.id, message.RecordQueueOffset(record), err))
+		} else if err := e.visit(record); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,8 @@ const blocksAhead = 4
 type Chunk struct {
 	Records []byte // consecutive records, which stay valid; empty for a gap
 	End     int64  // the queue offset after them
+	// InObject is set if an object covers the requested offset. If Records lacks it, its record was damaged in the commit log.
+	InObject bool
 
 	block *part    // nil unless it is in memory
 	ends  *partKey // the block whose end the chunk reaches, if any
@@ -180,6 +182,7 @@ func (a *Archive) read(q Queue, offset int64) (Chunk, error) {
 	if err != nil {
 		return Chunk{}, err
 	}
+	chunk.InObject = true
 	if at := sort.Search(len(r.starts), func(i int) bool { return message.RecordQueueOffset(r.at(i)) >= offset }); at < len(r.starts) {
 		chunk.Records = r.data[r.starts[at]:]
 	}

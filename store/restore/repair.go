@@ -72,7 +72,7 @@ func (r Queues) Lost(ctx context.Context, before int64) ([]archive.LostQueue, er
 }
 
 func (r Queues) logHead(phyOffset int64) ([]byte, error) {
-	record, err := r.Store.Record(phyOffset)
+	record, err := r.Store.RawRecord(phyOffset)
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {

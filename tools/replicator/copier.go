@@ -134,7 +134,8 @@ func (t *topic) countLost(log *zerolog.Logger, from, count int64) {
 	if count > 0 {
 		t.route.lost.Add(count)
 		t.unpublishedLost.Add(count)
-		log.Error().Int64("offset", from).Int64("messages", count).Msg("cross-cluster replication lost messages: the source cluster deleted them before they were replicated")
+		log.Error().Int64("offset", from).Int64("messages", count).
+			Msg("cross-cluster replication lost messages: the source cluster deleted them before they were replicated, or they are damaged")
 	}
 }
 

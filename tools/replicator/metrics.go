@@ -20,7 +20,7 @@ var (
 	copiedBytes  = routeMetrics.Row("rocketd_route_bytes_total", "Bytes that this process has copied, as stored in the source.", "topic")
 	skipped      = routeMetrics.Row("rocketd_route_skipped_total",
 		"Messages skipped because they are copies themselves, or because the target rejected them.", "reason")
-	lost   = routeMetrics.Row("rocketd_route_lost_total", "Messages that the source has deleted before they were copied.")
+	lost   = routeMetrics.Row("rocketd_route_lost_total", "Messages that the source has deleted before they were copied, or that are damaged.")
 	queues = routeMetrics.Row("rocketd_route_queues", "Queues that are being copied, that wait for their lock, or that a failure has stopped.", "state")
 	up     = routeMetrics.Row("rocketd_route_up", "1 if the NameServers of both clusters respond and both have all topics, else 0.")
 )

@@ -39,7 +39,7 @@ type record struct {
 // transactions.
 const copiedFlags = message.FlagCompressed | message.CompressMask | message.FlagMultiTags
 
-// parseRecords parses the messages of a pull response whose queue offset is below end.
+// parseRecords parses the messages of a pull response whose queue offset is below end. It leaves out damaged ones.
 func parseRecords(body []byte, end int64) ([]record, error) {
 	const flagAt = 16
 	var records []record
@@ -49,6 +49,9 @@ func parseRecords(body []byte, end int64) ([]record, error) {
 		}
 		if v.QueueOffset >= end {
 			break
+		}
+		if message.BodyCRC(v.Body) != v.BodyCRC { // Apache RocketMQ delivers it, and the copy would get a valid CRC
+			continue
 		}
 		if v.SysFlag&message.FlagInnerBatch != 0 {
 			return nil, errors.New("a route cannot copy batches that are stored whole (queue.type=BatchCQ)")

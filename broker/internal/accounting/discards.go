@@ -12,6 +12,7 @@ import (
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/model/deletion"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
 
@@ -32,9 +33,33 @@ func (s *Service) onDiscard(d diagnostics.Discard, at diagnostics.Place) {
 	case diagnostics.CauseSubscriptions, diagnostics.CauseUnsubscribed, diagnostics.CauseFilterError:
 		s.balance.Mark(q, at.From, at.End, d.Count, balance.Misfiltered)
 	case diagnostics.CauseNoRetryQueue, diagnostics.CauseRedelivery:
-		s.balance.Mark(q, at.From, at.End, d.Count, balance.Discarded)
-		s.History.CountUnacknowledged(d.Group, d.Topic, false)
+		s.markUnretried(d, at)
 	}
+}
+
+// Unreadable reports that a read has skipped count damaged records from an offset on. Unlike a group's balance, this covers
+// broadcasting groups, light queues and reads from a slave.
+func (s *Service) Unreadable(q pop.Queue, from, count int64) {
+	switch {
+	case count == 0, message.IsSystemGroup(q.Group), q.Group == ConsoleGroup:
+	case s.hasBalance(q.Group, q.Topic):
+		s.balance.Unreadable(q, from, from+count)
+	default:
+		s.Discard(diagnostics.Unreadable(q.Topic, q.Group, q.QueueID, from, count))
+	}
+}
+
+// DiscardPopped is Discard for messages that were popped and cannot be redelivered.
+func (s *Service) DiscardPopped(d diagnostics.Discard, at diagnostics.Place) {
+	if s.Discard(d, at); d.Cause == diagnostics.CauseUnreadable && d.Group != "" {
+		s.markUnretried(d, at)
+	}
+}
+
+// markUnretried changes the outcome of delivered messages that a group has failed and will not get again.
+func (s *Service) markUnretried(d diagnostics.Discard, at diagnostics.Place) {
+	s.balance.Mark(pop.Queue{Topic: d.Topic, Group: d.Group, QueueID: at.QueueID}, at.From, at.End, d.Count, balance.Discarded)
+	s.History.CountUnacknowledged(d.Group, d.Topic, false)
 }
 
 // discardLightExpired reports the messages from an offset on that retention has deleted, if the queue is a light queue.

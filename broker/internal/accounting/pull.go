@@ -30,6 +30,7 @@ func (s *Service) Pulled(c *remoting.Call, h *protocol.PullHeader, p Pull) {
 	expired := from < batch.MinOffset
 	hasOffset := from > 0 // a consumer without an offset starts at 0
 	if p.Broadcasts {
+		s.Unreadable(q, from, batch.Unreadable)
 		if expired && hasOffset && next > from {
 			s.Discard(diagnostics.Discard{Topic: q.Topic, Group: q.Group, Cause: diagnostics.CauseExpired, Count: next - from,
 				Client: s.origin(c, q.Group, "").Client, Remark: "a broadcasting consumer's offset is older than the oldest message"},
@@ -49,8 +50,10 @@ func (s *Service) Pulled(c *remoting.Call, h *protocol.PullHeader, p Pull) {
 			s.recordRedelivery(c, q, again, next, byCommit, diagnostics.Place{QueueID: q.QueueID, From: from, End: p.Previous})
 		}
 	}
-	if passed := min(next, batch.MaxOffset) - from - int64(batch.Count-p.Dropped); passed > 0 && inRange {
-		s.Scanned(q, from, next, passed, batch.Lost, p.HasFilter || p.Dropped > 0)
+	s.Unreadable(q, from, batch.Unreadable)
+	readable := from + batch.Unreadable
+	if passed := min(next, batch.MaxOffset) - readable - int64(batch.Count-p.Dropped); passed > 0 && inRange {
+		s.Scanned(q, readable, next, passed, batch.Lost, p.HasFilter || p.Dropped > 0)
 	}
 	commits := p.First && h.SysFlag&protocol.PullFlagCommitOffset != 0
 	commitSkips := commits && h.CommitOffset > max(from, next)

@@ -23,6 +23,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
+	"rocketd/store"
 	"rocketd/store/archive"
 )
 
@@ -47,7 +48,7 @@ func (s *Admin) ConsumeDirectly(ctx context.Context, c *remoting.Call, h *protoc
 		return nil, protocol.Errorf(protocol.SystemError, "msgId %q is not the id of a stored message: %v", h.MsgID, err)
 	}
 	rec, err := s.Record(phyOffset)
-	if errors.Is(err, archive.ErrUnavailable) {
+	if _, damaged := errors.AsType[*store.DamagedError](err); damaged || errors.Is(err, archive.ErrUnavailable) {
 		return nil, s.ReadError(err)
 	} else if err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "no message is stored under msgId %s", h.MsgID)

@@ -315,6 +315,8 @@ func (l *Levels) dueTime(v *level, dueMs, nowMs, end int64) int64 {
 func (l *Levels) deliver(v *level, phyOffset int64) (end int64, err error) {
 	m, err := l.log.Message(phyOffset)
 	switch {
+	case discardDamaged(l.log, err):
+		return 0, nil
 	case errors.Is(err, store.ErrNotFound):
 		l.logSkipped(v, nil, phyOffset, "the message is no longer in the commit log")
 		return 0, nil

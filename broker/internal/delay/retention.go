@@ -6,10 +6,12 @@
 package delay
 
 import (
+	"errors"
 	"math"
 
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
+	"rocketd/store"
 )
 
 // HasWaitingBefore reports whether a message before a commit log offset has yet to be delivered or rolled.
@@ -61,13 +63,26 @@ func queuedBefore(log Log, topic string, queueID int32, next, phyOffset int64) b
 
 // discard reports undeliverable messages if log has a method for that. m is the message, or nil if it cannot be read.
 func discard(log Log, m *message.Message, count int64, reason string) {
+	discardAs(diagnostics.CauseUndeliverable, log, m, count, reason)
+}
+
+// discardDamaged reports the message of a failed read if it is damaged, and returns whether it is. The store has logged it.
+func discardDamaged(log Log, err error) bool {
+	damaged, ok := errors.AsType[*store.DamagedError](err)
+	if ok {
+		discardAs(diagnostics.CauseUnreadable, log, damaged.Header, 1, damaged.Error())
+	}
+	return ok
+}
+
+func discardAs(cause string, log Log, m *message.Message, count int64, reason string) {
 	recorder, ok := log.(interface {
 		Discard(diagnostics.Discard, diagnostics.Place)
 	})
 	if !ok {
 		return
 	}
-	d, at := diagnostics.Discard{Cause: diagnostics.CauseUndeliverable, Remark: reason, Count: count}, diagnostics.Place{}
+	d, at := diagnostics.Discard{Cause: cause, Remark: reason, Count: count}, diagnostics.Place{}
 	if m != nil {
 		d.Topic, _ = m.Property(message.PropRealTopic)
 		at.MessageID = m.UniqKey()

@@ -172,8 +172,10 @@ func (t *Timer) fillBatch(s *openSlot, untilMs int64) error {
 }
 
 func (t *Timer) fireEntry(s *openSlot, e *logEntry) error {
-	m, err := t.log.Message(e.phyOffset)
+	m, err := t.message(e.phyOffset)
 	switch {
+	case discardDamaged(t.log, err):
+		return nil
 	case errors.Is(err, store.ErrNotFound):
 		t.logSkipped(nil, e.phyOffset, "the message is no longer in the commit log")
 		return nil

@@ -80,7 +80,10 @@ func (t *Timer) enqueueAt(offset int64, limits *TimerLimits) error {
 		delete(t.enqueued, phyOffset)
 		return nil
 	}
-	m, err := t.log.Message(phyOffset)
+	m, err := t.message(phyOffset)
+	if discardDamaged(t.log, err) {
+		return nil
+	}
 	if errors.Is(err, store.ErrNotFound) {
 		t.logSkipped(nil, phyOffset, "the message is no longer in the commit log")
 		return nil
@@ -111,6 +114,18 @@ func (t *Timer) enqueueAt(offset int64, limits *TimerLimits) error {
 		return t.deliver(m, t.clock.Now().UnixMilli())
 	}
 	return t.addToWheel(m, phyOffset, size, dueMs, now)
+}
+
+// message reads a message that the timer may deliver or roll. A damaged recall message still recalls, because its body has no
+// meaning.
+func (t *Timer) message(phyOffset int64) (*message.Message, error) {
+	m, err := t.log.Message(phyOffset)
+	if damaged, ok := errors.AsType[*store.DamagedError](err); ok {
+		if _, isRecall := damaged.Header.Property(message.PropTimerDelUniqKey); isRecall {
+			return damaged.Header, nil
+		}
+	}
+	return m, err
 }
 
 // addToWheel appends a timer log entry for a message and links it into its wheel slot.

@@ -132,7 +132,7 @@ func (t *Timer) needsForwarding(m *message.Message) bool {
 
 // timerMessage reads a message of the timer queue. ok is false if there is none with a UNIQ_KEY at phyOffset.
 func (t *Timer) timerMessage(phyOffset int64) (m *message.Message, key copyKey, ok bool, err error) {
-	m, err = t.log.Message(phyOffset)
+	m, err = t.message(phyOffset)
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, key, false, nil
 	}

@@ -256,7 +256,7 @@ func (t *Timer) replayEntry(pos int64, e *logEntry) {
 // messageOf returns the message of an entry, or nil if the commit log does not have it. A crash can lose the message but
 // keep the entry, or tear the entry so that the topic hash at its end is missing.
 func (t *Timer) messageOf(e *logEntry) (m *message.Message, err error) {
-	m, err = t.log.Message(e.phyOffset)
+	m, err = store.HeaderOnly(t.log.Message(e.phyOffset))
 	if err == nil {
 		if topic, _ := m.Property(message.PropRealTopic); m.Topic == message.TimerTopic && e.topicHash == compat.HashString(topic) {
 			return m, nil
@@ -278,7 +278,7 @@ func (t *Timer) markEnqueued(pos int64) error {
 		if err != nil {
 			return err
 		}
-		m, err := t.log.Message(e.phyOffset)
+		m, err := store.HeaderOnly(t.log.Message(e.phyOffset))
 		if errors.Is(err, store.ErrNotFound) || err == nil && (m.Topic != message.TimerTopic || m.QueueOffset < t.next) {
 			return nil
 		}

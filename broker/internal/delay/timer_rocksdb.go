@@ -145,7 +145,7 @@ func (i *timerImport) read(phyOffset int64) (m *message.Message, dueMs int64, er
 	if i.reads++; i.reads%progressReads == 0 {
 		i.logger.Info().Int("read", i.reads).Msg("importing the scheduled messages that were in RocksDB")
 	}
-	if m, err = i.log.Message(phyOffset); errors.Is(err, store.ErrNotFound) {
+	if m, err = store.HeaderOnly(i.log.Message(phyOffset)); errors.Is(err, store.ErrNotFound) {
 		return nil, 0, nil
 	} else if err != nil {
 		return nil, 0, err

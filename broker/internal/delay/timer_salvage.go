@@ -99,7 +99,7 @@ func (t *Timer) appendQueued(found []logEntry, startMs, after, before int64) ([]
 		if phyOffset >= before {
 			break
 		}
-		m, err := t.log.Message(phyOffset)
+		m, err := store.HeaderOnly(t.log.Message(phyOffset))
 		if errors.Is(err, store.ErrNotFound) {
 			t.logSkipped(nil, phyOffset, "the message is no longer in the commit log")
 			continue

@@ -147,7 +147,7 @@ func (t *Timer) slotEntry(startMs, pos int64) (logEntry, error) {
 
 // addRecall reads a recall message and adds the key of its target to s.recalled.
 func (t *Timer) addRecall(s *openSlot, e *logEntry) error {
-	m, err := t.log.Message(e.phyOffset)
+	m, err := store.HeaderOnly(t.log.Message(e.phyOffset))
 	if errors.Is(err, store.ErrNotFound) {
 		return nil
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"rocketd/broker/internal/longpoll"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -80,6 +81,7 @@ func (p *pop) room() int {
 // read is a pop's read of one lite topic. It happens outside the lock, and is void if topic.reader has changed since.
 type read struct {
 	offset, next int64
+	unreadable   int64 // damaged records from offset on
 	offsets      []int64
 }
 
@@ -184,7 +186,8 @@ func (s *Service) fill(p *pop, g *group, cl *client) {
 		current := t.reader == r
 		if current && err == nil && len(r.offsets) > 0 && g.clients[cl.id] == cl && (g.wildcard || cl.subscribed[t.queue] != nil) {
 			s.deliver(p, t, cl, r.offsets)
-			s.recordPassed(t, expired+r.offsets[0]-r.offset)
+			s.recordPassed(t, expired+r.offsets[0]-r.offset-r.unreadable)
+			s.recordUnreadable(t, r)
 			continue
 		}
 		if p.body = p.body[:size]; !current {
@@ -192,9 +195,10 @@ func (s *Service) fill(p *pop, g *group, cl *client) {
 		}
 		switch t.reader = nil; {
 		case len(r.offsets) > 0 && err == nil: // the client has unsubscribed
-		case r.next > r.offset && err == nil: // retention has deleted these messages
+		case r.next > r.offset && err == nil: // these messages are deleted or damaged
 			s.Offsets.Commit(g.name, t.queue, 0, r.next)
-			s.recordPassed(t, expired+r.next-r.offset)
+			s.recordPassed(t, expired+r.next-r.offset-r.unreadable)
+			s.recordUnreadable(t, r)
 		default:
 			s.block(t, s.nowMs()+readRetryMs)
 			p.err = err
@@ -203,6 +207,14 @@ func (s *Service) fill(p *pop, g *group, cl *client) {
 	}
 	if p.total > 0 && cl.inbox.first() != nil {
 		s.wake(cl.inbox)
+	}
+}
+
+// recordUnreadable reports the damaged records that a read has skipped. The caller holds s.mu.
+func (s *Service) recordUnreadable(t *topic, r *read) {
+	if r.unreadable > 0 {
+		d, at := diagnostics.Unreadable(t.queue, t.group.name, 0, r.offset, r.unreadable)
+		s.afterUnlock = append(s.afterUnlock, func() { s.Accounting.Discard(d, at) })
 	}
 }
 
@@ -215,7 +227,7 @@ func (s *Service) readUnlocked(p *pop, queue string, r *read) error {
 		return err
 	}
 	defer batch.Release()
-	r.next = batch.NextOffset
+	r.next, r.unreadable = batch.NextOffset, batch.Unreadable
 	start := len(p.body)
 	if p.body, err = batch.AppendTo(slices.Grow(p.body, batch.Bytes)); err != nil {
 		return err

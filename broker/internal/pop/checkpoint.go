@@ -130,7 +130,7 @@ func (s *Service) newReviver() *Reviver {
 			before, now := s.inflight.End(c)
 			s.wakeIfBelowThreshold(Queue{Topic: c.Topic, Group: c.Group, QueueID: c.QueueID}, before, now)
 		},
-		Discard: s.Accounting.Discard, Clock: s.Clock, Logger: s.Log, SlavesMayAct: s.SlavesMayAct,
+		Discard: s.Accounting.DiscardPopped, Clock: s.Clock, Logger: s.Log, SlavesMayAct: s.SlavesMayAct,
 	})
 }
 

@@ -200,8 +200,10 @@ func (t *request) readQueue(topic string, queueID int32) {
 	if from != offset {
 		t.s.Accounting.BeforeCorrection(q)
 	}
-	if passed := min(batch.NextOffset, batch.MaxOffset) - from - int64(batch.Count); passed > 0 {
-		t.s.Accounting.Scanned(q, from, batch.NextOffset, passed, batch.Lost, t.filter.Tags != nil || t.filter.Record != nil || t.foreign)
+	t.s.Accounting.Unreadable(q, from, batch.Unreadable)
+	readable := from + batch.Unreadable
+	if passed := min(batch.NextOffset, batch.MaxOffset) - readable - int64(batch.Count); passed > 0 {
+		t.s.Accounting.Scanned(q, readable, batch.NextOffset, passed, batch.Lost, t.filter.Tags != nil || t.filter.Record != nil || t.foreign)
 	}
 	if t.ordered && batch.Count > 0 {
 		return // only acks advance the offset of an ordered pop
@@ -262,7 +264,7 @@ func (t *request) read(q Queue, offset int64) (batch *store.Batch, from int64, e
 		batch.Release()
 		batch, err = t.get(get)
 	}
-	for t.scansAll && err == nil && t.foreign && batch.Count == 0 {
+	for t.scansAll && err == nil && t.foreign && batch.Count == 0 && batch.Unreadable == 0 {
 		get.Offset = batch.NextOffset
 		batch.Release()
 		batch, err = t.get(get)

@@ -38,7 +38,7 @@ func (s *Service) originAddrs(ctx context.Context, c *Checkpoint) (map[int64]str
 	return nil, fmt.Errorf("broker %s is not in the route of topic %s", c.BrokerName, topic)
 }
 
-// fetchPopped pulls a message from the Broker where it was popped. It returns nil if the message no longer exists.
+// fetchPopped pulls a message from the Broker where it was popped. It returns nil if the message no longer exists or is damaged.
 func (s *Service) fetchPopped(c *Checkpoint, offset int64) (*message.Message, error) {
 	ctx, cancel := clockwork.WithTimeout(context.Background(), s.Clock, remoteTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func (s *Service) fetchPopped(c *Checkpoint, offset int64) (*message.Message, er
 		return nil, err
 	}
 	m := new(message.Message)
-	if err := message.DecodeRecord(resp.Body, m); err != nil || offsetIn(c.Topic, resp.Body) != offset {
+	if err := message.DecodeRecord(resp.Body, m); err != nil || offsetIn(c.Topic, resp.Body) != offset || m.VerifyBody() != nil {
 		return nil, err
 	}
 	return m, nil

@@ -68,7 +68,7 @@ type ReviverDeps struct {
 	Known func(c *Checkpoint) bool
 	// Fetch gets a message of another Broker's checkpoint from that Broker, or nil if it no longer exists.
 	Fetch func(c *Checkpoint, offset int64) (*message.Message, error)
-	// Archived gets a message that the commit log no longer has, or nil if the archive lacks it too. It may be nil.
+	// Archived gets a message that the commit log no longer has, with the errors of store.Store.Message. It may be nil.
 	Archived func(topic string, queueID int32, offset int64) (*message.Message, error)
 	// Retry stores a message in the retry topic of a checkpoint's group.
 	Retry func(c *Checkpoint, m *message.Message) error
@@ -194,6 +194,10 @@ func (s *Reviver) read(q *reviveQueue, id int32, take func(m *message.Message) e
 	q.next = max(q.next, first)
 	for last := min(end, q.next+recordsPerRound); q.next < last; q.next++ {
 		m, err := s.message(s.Topic, id, q.next)
+		if _, damaged := errors.AsType[*store.DamagedError](err); damaged {
+			s.Discard.Record(diagnostics.Unreadable(s.Topic, "", id, q.next, 1))
+			continue
+		}
 		if err != nil {
 			return true, err
 		}
@@ -308,7 +312,7 @@ func (s *Reviver) revive(c *Checkpoint, offset int64) error {
 	if c.Elsewhere(s.BrokerName) {
 		m, err := s.Fetch(c, offset)
 		if err == nil && m == nil {
-			s.discard(c, offset, "the message was deleted on its Broker before its redelivery")
+			s.discard(c, offset, "the message was deleted or damaged on its Broker before its redelivery")
 		}
 		if err != nil || m == nil {
 			return err
@@ -319,8 +323,9 @@ func (s *Reviver) revive(c *Checkpoint, offset int64) error {
 	if m == nil && err == nil && s.Archived != nil {
 		m, err = s.Archived(c.Topic, c.QueueID, offset)
 	}
-	switch {
-	case err != nil:
+	_, damaged := errors.AsType[*store.DamagedError](err)
+	switch m, err = store.HeaderOnly(m, err); {
+	case err != nil && !errors.Is(err, store.ErrNotFound):
 		return err
 	case m == nil:
 		if first, _, _ := s.Log.QueueRange(c.Topic, c.QueueID); offset < first { // otherwise the topic was recreated
@@ -331,6 +336,9 @@ func (s *Reviver) revive(c *Checkpoint, offset int64) error {
 		return nil // the topic was deleted and recreated
 	case c.LogEnd == 0 && m.StoreTimestampMs > c.DueMs:
 		return nil // the message is newer than Java's checkpoint, so the topic was recreated
+	case damaged:
+		s.Discard.Record(diagnostics.Unreadable(c.Topic, c.Group, c.QueueID, offset, 1))
+		return nil
 	}
 	return s.Retry(c, redelivery(c, m))
 }
@@ -343,7 +351,7 @@ func (s *Reviver) discard(c *Checkpoint, offset int64, remark string) {
 	s.Discard.Record(diagnostics.Discard{Topic: c.Topic, Group: c.Group, Cause: diagnostics.CauseRedelivery, Remark: remark, Count: 1}, at)
 }
 
-// message returns the message at a queue offset, or nil if it no longer exists.
+// message returns the message at a queue offset, or nil if it no longer exists. A damaged one is a *store.DamagedError.
 func (s *Reviver) message(topic string, queueID int32, offset int64) (*message.Message, error) {
 	phyOffset, _, _, ok := s.Log.TagsCodeAt(topic, queueID, offset)
 	if !ok {
@@ -353,7 +361,7 @@ func (s *Reviver) message(topic string, queueID int32, offset int64) (*message.M
 		return nil, nil
 	}
 	m, err := s.Log.Message(phyOffset)
-	if errors.Is(err, store.ErrNotFound) {
+	if _, damaged := errors.AsType[*store.DamagedError](err); errors.Is(err, store.ErrNotFound) && !damaged {
 		return nil, nil
 	}
 	return m, err

@@ -122,10 +122,11 @@ type Accounting interface {
 	BeforeStart(q Queue, offset int64)
 	BeforeCorrection(q Queue)
 	Scanned(q Queue, from, next, passed, lost int64, hasFilter bool)
+	Unreadable(q Queue, from, count int64)
 	Unacknowledged(group, topic string, ordered bool)
 	Retried(q Queue, offset int64)
 	AckedLate(group, topic string, popTimeMs int64)
-	Discard(d diagnostics.Discard, at diagnostics.Place)
+	DiscardPopped(d diagnostics.Discard, at diagnostics.Place)
 }
 
 // Role is the Broker's role in its replica group; see replication.Manager. On a Broker that accepts no writes, checkpoints

@@ -225,10 +225,11 @@ func TestAnActingMasterRecoversOffsetsWithoutReturningThem(t *testing.T) {
 
 type noAccounting struct{}
 
-func (noAccounting) BeforeStart(Queue, int64)                       {}
-func (noAccounting) BeforeCorrection(Queue)                         {}
-func (noAccounting) Scanned(_ Queue, _, _, _, _ int64, _ bool)      {}
-func (noAccounting) Unacknowledged(_, _ string, _ bool)             {}
-func (noAccounting) Retried(Queue, int64)                           {}
-func (noAccounting) AckedLate(_, _ string, _ int64)                 {}
-func (noAccounting) Discard(diagnostics.Discard, diagnostics.Place) {}
+func (noAccounting) BeforeStart(Queue, int64)                             {}
+func (noAccounting) BeforeCorrection(Queue)                               {}
+func (noAccounting) Scanned(_ Queue, _, _, _, _ int64, _ bool)            {}
+func (noAccounting) Unreadable(Queue, int64, int64)                       {}
+func (noAccounting) Unacknowledged(_, _ string, _ bool)                   {}
+func (noAccounting) Retried(Queue, int64)                                 {}
+func (noAccounting) AckedLate(_, _ string, _ int64)                       {}
+func (noAccounting) DiscardPopped(diagnostics.Discard, diagnostics.Place) {}

@@ -230,7 +230,7 @@ func (c *controlledSlave) checkTail(ctx context.Context, own election.Epochs) er
 	}
 	fileSize := c.store.CommitLogFileSize()
 	for at := max(parted, marks.Min, masterMin); at < marks.Appended; {
-		record, err := c.store.Record(at)
+		record, err := c.store.RawRecord(at)
 		if errors.Is(err, store.ErrNotFound) { // the filler at the end of a file
 			at += fileSize - at%fileSize
 			continue

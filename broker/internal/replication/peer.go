@@ -146,7 +146,7 @@ func (n *node) warnOfMissingLightOffsets(master *store.Master) {
 // hasRecord reports whether the Broker at addr has the same record at an offset. Its commit log is then the same up to
 // there, because a record contains its store time and host.
 func (n *node) hasRecord(ctx context.Context, addr string, record []byte, phyOffset int64) (bool, error) {
-	theirs, err := n.fetch(ctx, addr, protocol.NewRequest(protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: phyOffset}))
+	theirs, err := n.fetch(ctx, addr, protocol.NewRequest(protocol.ViewMessageByID, &protocol.ViewMessageHeader{PhyOffset: phyOffset, Raw: true}))
 	if err != nil && failure.Of(err) != failure.NotFound {
 		return false, err // a master that is busy or cannot read its disk may still have the record
 	}

@@ -265,19 +265,35 @@ func (s *Service) commitOffset(topic string, queueID int32, stored, offset int64
 // errUnreadable is a temporary failure to read a consume queue entry.
 var errUnreadable = errors.New("an entry of the half queue cannot be read now")
 
-// halfAt reads the half message at a queue offset. It returns nil if the commit log no longer has it.
+// halfAt reads the half message at a queue offset. It returns nil if the commit log no longer has it, or if it is damaged.
 func (s *Service) halfAt(queueID int32, at int64) (*message.Message, error) {
 	phyOffset, _, _, ok := s.log.TagsCodeAt(message.HalfTopic, queueID, at)
 	if !ok {
 		return nil, errUnreadable
 	}
 	half, err := s.log.Message(phyOffset)
+	if damaged, ok := errors.AsType[*store.DamagedError](err); ok {
+		s.skipDamaged(damaged)
+		return nil, nil
+	}
 	if errors.Is(err, store.ErrNotFound) {
 		s.logger.Error().Int64("phyOffset", phyOffset).Msg("half message is no longer in the commit log, skipping it")
 		s.onDiscard.Record(diagnostics.Discard{Cause: diagnostics.CauseUnresolved, Remark: "the half message is no longer in the commit log", Count: 1}, diagnostics.Place{})
 		return nil, nil
 	}
 	return half, err
+}
+
+// skipDamaged reports a half message that can be neither committed nor checked, unless its transaction has ended.
+func (s *Service) skipDamaged(damaged *store.DamagedError) {
+	half := damaged.Header
+	if s.lookup(half).state != stateOpen {
+		return
+	}
+	if half.PhyOffset >= s.start {
+		s.addWaiting(half, -1)
+	}
+	s.record(half, diagnostics.CauseUnreadable, damaged.Error())
 }
 
 // checkOne processes the half message at a queue offset and reports whether the round may advance past it.

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"rocketd/protocol/message"
+	"rocketd/store"
 )
 
 // state is the outcome of a transaction so far. A greater state replaces a lesser one, so op records can be loaded in any order.
@@ -100,7 +101,7 @@ func (s *Service) original(half *message.Message) *message.Message {
 	if !ok {
 		return half
 	}
-	m, err := s.log.Message(phyOffset)
+	m, err := store.HeaderOnly(s.log.Message(phyOffset))
 	if err != nil || m.UniqKey() != half.UniqKey() || m.BornTimestampMs != half.BornTimestampMs || m.BornHost != half.BornHost {
 		return half
 	}

@@ -7,7 +7,6 @@
 package transaction
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -122,13 +121,13 @@ func (s *Service) undecided(queueID int32) (phyOffsets map[int64]bool, checkedBe
 // halfOf returns the half message that the record at phyOffset commits, or nil. The commit flag alone is not enough:
 // retried and forwarded messages keep it, with a prepared offset of 0.
 func (s *Service) halfOf(phyOffset, halfPhyOffset int64) *message.Message {
-	half, err := s.log.Message(halfPhyOffset)
+	half, err := store.HeaderOnly(s.log.Message(halfPhyOffset))
 	if err != nil || half.Topic != message.HalfTopic {
 		return nil
 	}
-	m, err := s.log.Message(phyOffset)
+	m, err := store.HeaderOnly(s.log.Message(phyOffset))
 	if err != nil || m.UniqKey() != half.UniqKey() || m.BornTimestampMs != half.BornTimestampMs || m.BornHost != half.BornHost ||
-		!bytes.Equal(m.Body, half.Body) {
+		m.BodyCRC != half.BodyCRC {
 		return nil
 	}
 	return half
@@ -137,7 +136,7 @@ func (s *Service) halfOf(phyOffset, halfPhyOffset int64) *message.Message {
 // decideCopies marks as decided each of the given half messages whose original is decided.
 func (s *Service) decideCopies(phyOffsets []int64) error {
 	for _, phyOffset := range phyOffsets {
-		half, err := s.log.Message(phyOffset)
+		half, err := store.HeaderOnly(s.log.Message(phyOffset))
 		if err != nil || s.isDecided(half.QueueID, half.QueueOffset) {
 			continue
 		}

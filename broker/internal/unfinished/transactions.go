@@ -31,7 +31,7 @@ func (i *Import) importTransactions() error {
 	for _, phyOffset := range open {
 		half, err := i.Store.Message(phyOffset)
 		if errors.Is(err, store.ErrNotFound) || err == nil && half.Topic != pending.HalfTopic {
-			continue // expired or truncated
+			continue // expired, truncated, or damaged, which the store logs
 		}
 		copied := false
 		if err == nil && count == 0 { // an interrupted import may have stored one copy without its op record

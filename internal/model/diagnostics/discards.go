@@ -36,7 +36,7 @@ const (
 	CauseNoRetryQueue  = "no-retry-queue"         // a consumer has failed the messages, and the group has retryQueueNums=0
 	CauseRedelivery    = "redelivery-failed"      // popped messages were not acknowledged and cannot be delivered again
 	CauseFilterError   = "filter-error"           // the group's SQL92 expression cannot be evaluated for the messages
-	CauseUnreadable    = "unreadable"             // the consume queue lists the messages, but the commit log lacks them
+	CauseUnreadable    = "unreadable"             // the consume queue lists the messages, but their records are damaged
 	CauseUnresolved    = "transaction-unresolved" // the transactions were neither committed nor rolled back
 	CauseUndeliverable = "undeliverable"          // delayed or scheduled messages cannot be written to their topic
 	CauseLiteExpired   = "lite-expired"           // lite topics have expired with unconsumed messages
@@ -68,6 +68,15 @@ func (d Discard) Intended() bool {
 	}
 	return false
 }
+
+// Unreadable describes count damaged records from a queue offset on.
+func Unreadable(topic, group string, queueID int32, from, count int64) (Discard, Place) {
+	return Discard{Topic: topic, Group: group, Cause: CauseUnreadable, Remark: UnreadableRemark, Count: count},
+		Place{QueueID: queueID, From: from, End: from + count}
+}
+
+// UnreadableRemark is the remark of CauseUnreadable.
+const UnreadableRemark = "the commit log has a damaged record"
 
 // DiscardFunc is how a component reaches its Broker's table.
 type DiscardFunc func(d Discard, at Place)

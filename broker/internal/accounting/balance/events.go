@@ -15,7 +15,7 @@ var remarks = map[string]string{
 	diagnostics.CauseReset:       "an admin request moved the group's offset past these messages",
 	diagnostics.CauseExpired: "the messages were deleted after fileReservedTime or at diskSpaceCleanForciblyRatio, were older than their topic's " +
 		"reserve.time or expire.after.seconds, or were not in the archive from which the Broker was restored",
-	diagnostics.CauseUnreadable: "the commit log has a damaged record",
+	diagnostics.CauseUnreadable: diagnostics.UnreadableRemark,
 }
 
 // position is a queue's range and a group's offsets in it. An offset that the group does not have is -1.
@@ -244,6 +244,15 @@ func (t *Tracker) Reset(k pop.Queue, offset int64, client string) {
 	if tracked {
 		t.deps.Rewound(k, max(offset, p.first))
 	}
+}
+
+// Unreadable is called when a read has skipped the damaged records from from to end, and before Scanned for the rest of it.
+func (t *Tracker) Unreadable(k pop.Queue, from, end int64) {
+	t.updateWith(k, t.position(k), func(u *update) {
+		if n := u.scan(from, end, end-from, Discarded); n > 0 {
+			u.discards = append(u.discards, discard{diagnostics.CauseUnreadable, end - n, end, n})
+		}
+	})
 }
 
 // Scanned is called after a read from from to next that has passed over messages. Without a filter these are unreadable,

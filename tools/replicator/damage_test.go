@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package replicator
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"rocketd/internal/testing/faultydisk"
+	"rocketd/protocol/message"
+)
+
+func TestADamagedMessageIsCountedAsLost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hz, sh := w.region("hz", 1), w.region("sh", 1)
+		r := w.route(hz, sh)
+		waitSync()
+		r.kill()
+		for _, body := range []string{"before", "amount=1", "after", "total=1"} {
+			hz.put(orders, 0, body, "")
+		}
+		for _, body := range []string{"amount=1", "total=1"} {
+			require.NoError(w, faultydisk.FlipBit(hz.disk, "/store/commitlog", body))
+		}
+		r.start()
+		waitSync()
+		require.Equal(w, []string{"before", "after"}, sh.bodies(0))
+		require.Equal(w, 2, r.metric("lost_total", "hz_sh"))
+		hz.put(orders, 0, "later", "")
+		waitSync()
+		require.Equal(w, []string{"before", "after", "later"}, sh.bodies(0))
+	})
+}
+
+// A Broker of Apache RocketMQ delivers a damaged body.
+func TestADamagedBodyInAPullResponseIsLeftOut(t *testing.T) {
+	var response []byte
+	for i, body := range []string{"amount=1", "after"} {
+		var err error
+		response, err = message.AppendRecord(response, &message.Message{Topic: orders, QueueOffset: int64(i), Body: []byte(body)})
+		require.NoError(t, err)
+	}
+	records, err := parseRecords(bytes.Replace(response, []byte("amount=1"), []byte("amount=9"), 1), 2)
+	require.NoError(t, err)
+	require.Len(t, records, 1)
+	require.Equal(t, "after", string(records[0].body))
+}
