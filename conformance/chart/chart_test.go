@@ -113,7 +113,7 @@ func TestServersAcceptTheRenderedConfiguration(t *testing.T) {
 		in, err := target.Checkout(t.TempDir())
 		require.NoError(t, err)
 		o := c.objects[c.workload]
-		for name, text := range c.objects["ConfigMap/"+o.Metadata.Name+".applied"].Data {
+		for name, text := range c.objects["ConfigMap/"+o.Metadata.Name].Data {
 			require.NoError(t, os.WriteFile(filepath.Join(in.Home, name), []byte(text), 0o644))
 		}
 		for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
@@ -139,7 +139,7 @@ func TestOnlyBrokersGetTheArchiveCredentials(t *testing.T) {
 	require.Contains(t, pick(t, out, "StatefulSet/mq-broker-a", "spec.template.spec.containers.volumeMounts.mountPath"), "/etc/rocketd/archive")
 }
 
-// The key files would conflict with other credentials, so the Secret sets AWS variables, as in the chart 0.2.0.
+// The key files would conflict with other credentials, so the Secret sets AWS variables.
 func TestArchiveSecretWorksWithOtherCredentials(t *testing.T) {
 	for _, values := range []string{
 		"broker.config.objectStoreInstanceRole=true", "broker.env[0].name=AWS_SESSION_TOKEN", "broker.env[0].name=ROCKETD_OBJECT_STORE_SECRET_KEY",
@@ -159,6 +159,7 @@ func TestUnsafeValuesAreRejected(t *testing.T) {
 		`broker.config.inSyncReplicas=1`:                                      "a lost volume loses messages",
 		`broker.config.inSyncReplicas=3`:                                      "each restart stops sends",
 		`broker.config.storePathRootDir="/tmp"`:                               "the chart manages this key",
+		`broker.env=[{"name":"ROCKETD_BIND_ADDRESS","value":"0.0.0.0"}]`:      "list the key in allowUnsafe",
 		`broker.config.brokerName="a\nb"`:                                     "/broker/config/brokerName",
 		`broker.config.metricsCredentials="a:b"`:                              "would be stored in a ConfigMap",
 		`broker.config.objectStoreAccessKey="id"`:                             "use archive.existingSecret",

@@ -79,20 +79,6 @@ func TestJobRejectsKeysThatWouldStopAServer(t *testing.T) {
 	}
 }
 
-func TestUnsafeVariableStaysOnlyIfItIsInstalled(t *testing.T) {
-	const script = `mkdir "$work/pods"
-printf '%s\n' metadata.labels.app.kubernetes.io/component=broker status.phase=Running \
-	spec.containers.env.name=ROCKETD_STORE_PATH_ROOT_DIR spec.containers.env.value=/installed >"$work/pods/a"
-eval "$(sed -n '/^check_variables() {/,/^}/p' check.sh)"
-check_variables`
-	const variable = "broker.env[0].name=ROCKETD_STORE_PATH_ROOT_DIR,broker.env[0].value="
-	out, err := runInJob(t, script, variable+"/installed")
-	require.NoError(t, err, out)
-	out, err = runInJob(t, script, variable+"/other")
-	require.Error(t, err)
-	require.Contains(t, out, "the chart manages this key")
-}
-
 func TestAddedNameServerGetsNoClientsUntilItKnowsAllBrokers(t *testing.T) {
 	const (
 		all   = `{0:"a-1:10911",2:"a-2:10911"} "perm":6`

@@ -160,7 +160,7 @@ if [ $$ != 1 ]; then
 	[ "$(uname -m)" = x86_64 ] && [ -d /sys/fs/cgroup/memory ] || die "it needs x86_64 and cgroup v1."
 	mkdir -p "$tools" "$state"/{lib,log,cni,volumes}
 	fetch_tools
-	write_image "$last_release" latest # the default tag of the chart 0.2.0
+	write_image "$last_release" latest # the tag that a test's sidecar uses
 	write_image "$release" checkout
 	enter_namespaces "$@"
 	exit

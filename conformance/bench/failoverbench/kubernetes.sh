@@ -248,9 +248,8 @@ remove_first_pod() {
 # Rejected values leave the single pod of the last release reachable, and valid ones upgrade it.
 apply_over_one_pod() {
 	create_namespace
-	keep --set-string 'broker.env[0].name=ROCKETD_BIND_ADDRESS,broker.env[0].value=0.0.0.0'
-	(chart=$last_chart && render --no-hooks) | kubectl apply -f -
-	await_rollout
+	(chart=$last_chart && render) | kubectl apply -f -
+	await_job
 	until mqadmin --strict clusterList; do sleep 1; done # the name and the address of a new Service work only after a delay
 	render --set image.tag=missing | kubectl apply -f -
 	until kubectl get pods -l rocketd/render | grep ErrImageNeverPull; do sleep 2; done

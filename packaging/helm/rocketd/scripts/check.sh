@@ -4,17 +4,10 @@
 left_out="were the values of the last upgrade left out?"
 reinstall="To change it, remove the release, which keeps the volumes, and install it again"
 
-# check_variables: an unsafe variable may stay if the servers already run with it, because the chart 0.2.0 accepted it.
-# UNSAFE_VARIABLES has two lines for each: SERVER NAME VALUE, and the problem.
-check_variables() {
-	local server name value problem pod
-	printf '%s\n' "${UNSAFE_VARIABLES:-}" | while read -r server name value && read -r problem; do
-		for pod in $(saved pods "metadata.labels.app.kubernetes.io/component=$server"); do
-			if [ "$(field "$pod" status.phase)" = Running ] && has "$name" "$(field "$pod" spec.containers.env.name)" &&
-				[ "\"$(variable "$pod" "$name")\"" = "$value" ]; then continue 2; fi
-		done
-		reject "$problem. To keep it anyway, list the key in allowUnsafe"
-	done
+check_chart() {
+	if [ -z "$(field "$state" data.groups)" ] && [ -n "$(saved statefulsets metadata.annotations.rocketd/onePod=)" ]; then
+		reject "the installed chart is older than 0.3.0; upgrade to the chart 0.3.0 first"
+	fi
 }
 
 check_claims() {
@@ -123,7 +116,7 @@ had_tls=$(installed_with volumeMounts.mountPath=/etc/rocketd/tls)
 single_pod=false
 if [ "$ONE_POD $(installed_with args=standalone) $(installed_with args=--enable-proxy=true)" = "true true true" ]; then single_pod=true; fi
 
-check_variables
+check_chart
 check_claims
 next_nameservers=$NAMESRV_ADDR
 if [ -n "$oldest" ]; then
@@ -131,6 +124,6 @@ if [ -n "$oldest" ]; then
 	check_groups
 	check_fixed_settings
 	if $had_tls; then check_certificate; fi
-	# A release of the chart 0.2.0 has no state yet.
+	# The state has no groups if the installation did not finish, or if it was deleted.
 	[ -n "$(field "$state" data.groups)" ] || save_state groups $(for pod in $brokers; do group_of "$pod"; done | sort -u)
 fi

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Without hooks, the WORKLOADS are applied with their rollout paused, and their pods mount a copy of the applied ConfigMap.
+# The clients' SERVICES, listed as NAME=COMPONENT, are applied without a selector, so that rejected values disconnect no client.
 # This script updates the copies and the Services, resumes the rollouts, and waits for them.
 
 fetch_current() {
@@ -9,9 +10,15 @@ fetch_current() {
 
 copy_configuration() {
 	local copy
-	fetch_current "configmaps/$1.applied"
+	fetch_current "configmaps/$1"
 	copy="{$(metadata "$1.checked"), $(sed -n '/^  "data": {/,/^  }/p' "$work/response" | sed '$s/,$//')}"
 	request PUT "configmaps/$1.checked" "$copy" || must POST configmaps "$copy"
+}
+
+# select_pods SERVICE COMPONENT
+select_pods() {
+	must PATCH "services/$1" '{"spec": {"selector":
+		{"app.kubernetes.io/name": "'"$APP"'", "app.kubernetes.io/instance": "'"$RELEASE"'", "app.kubernetes.io/component": "'"$2"'"}}}'
 }
 
 # patch_current KIND/NAME CHANGE: fails if other values have been applied since.

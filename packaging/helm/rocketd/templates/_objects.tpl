@@ -69,10 +69,6 @@
       {{- end }}
       {{- if and $render (has .kind (list "ConfigMap" "StatefulSet" "Deployment")) }}
         {{- $_ = merge .metadata (dict "annotations" (dict "rocketd/render" $render)) }}
-        {{- if and (eq .kind "ConfigMap") (pick .data "broker.conf" "namesrv.conf" "rmq-proxy.json") }}
-          {{- /* Pods of the chart 0.2.0 mount the plain name, and must not restart with unchecked values. */}}
-          {{- $_ = set .metadata "name" (printf "%s.applied" .metadata.name) }}
-        {{- end }}
         {{- if eq .kind "Deployment" }}{{ $_ = set .spec "paused" true }}{{ end }}
         {{- if eq .kind "StatefulSet" }}{{ $_ = set .spec "updateStrategy" (dict "rollingUpdate" (dict "partition" 1000)) }}{{ end }}
       {{- end }}

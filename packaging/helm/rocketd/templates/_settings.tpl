@@ -3,8 +3,8 @@
 
 {{/*
 Returns the keys that the user sets as a JSON list, with: server; where it is set; key, in lower case and without separators;
-value, and its plain text; opaque, if the value is in a Secret or file; inFile; unsafe, the reason to reject it; allowed, if it is in
-allowUnsafe; and variable, the name and value of an item of env, which scripts/check.sh compares with the installed pods.
+value, and its plain text; opaque, if the value is in a Secret or file; inFile; unsafe, the reason to reject it; and allowed, if it is in
+allowUnsafe.
 */}}
 {{- define "rocketd.settings" -}}
 {{- $all := list }}
@@ -23,7 +23,6 @@ allowUnsafe; and variable, the name and value of an item of env, which scripts/c
     {{- range $variables }}
       {{- $entry := dict "server" $server "where" (printf "%s: %s" $where .name) }}
       {{- $value := toString (.value | default "") }}
-      {{- if eq $where (printf "%s.env" $server) }}{{ $_ := set $entry "variable" (printf "%s %s" .name (toJson $value)) }}{{ end }}
       {{- if hasPrefix "JAVA_OPT" .name }}
         {{- range regexFindAll "-D[^= ]+=[^ ]*" $value -1 }}
           {{- $pair := trimPrefix "-D" . | trimPrefix "rocketmq." | splitn "=" 2 }}
@@ -101,11 +100,10 @@ innerlinkmode: ["^(plain|tls)", "lets unauthenticated peers replicate messages a
 {{- range include "rocketd.settings" . | fromJsonArray }}
   {{- if eq .server "broker" }}{{ $_ := set $brokerKeys .key (ternary "unknown" .text (not (empty .opaque))) }}{{ end }}
   {{- $danger := get $dangers .key }}
-  {{- if and .unsafe (not .variable) (or (not .allowed) (and .inFile (hasPrefix "storepath" .key))) }}
+  {{- if and .unsafe (or (not .allowed) (and .inFile (hasPrefix "storepath" .key))) }}
     {{- fail (printf "%s %s%s" .where .unsafe (ternary ". To keep it anyway, list the key in allowUnsafe" "" (not .inFile))) }}
   {{- else if .unsafe }}
-    {{- $warnings = append $warnings (printf "%s %s; %s" .where .unsafe
-      (ternary "allowUnsafe overrides this" "it is rejected unless the servers already run with it" .allowed)) }}
+    {{- $warnings = append $warnings (printf "%s %s; allowUnsafe overrides this" .where .unsafe) }}
   {{- else if and .opaque (or $danger (has .key (list "insyncreplicas" "archiveurl"))) }}
     {{- $warnings = append $warnings (printf "%s can be dangerous, and the chart cannot see its value; set it in %s.config" .where .server) }}
   {{- else if and $danger (regexMatch (first $danger) .text) }}

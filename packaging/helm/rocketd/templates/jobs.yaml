@@ -29,15 +29,12 @@ and one after. Without hooks, one Job does both, and resumes the paused rollouts
     {{- $volumes = append $volumes (printf "%s:%s:%s" $object.metadata.name .spec.resources.requests.storage (.spec.storageClassName | default "")) }}
   {{- end }}
 {{- end }}
-{{- $paths := list }}{{ $unsafe := list }}{{ $keys := dict "broker" list "nameserver" list "proxy" list }}
+{{- $paths := list }}{{ $keys := dict "broker" list "nameserver" list "proxy" list }}
 {{- range include "rocketd.settings" . | fromJsonArray }}
   {{- if not .inFile }}
     {{- $customized = append $customized .server }}
   {{- else if not .allowed }}
     {{- $_ := set $keys .server (append (get $keys .server) (trimPrefix (printf "%s.config." .server) .where)) }}
-  {{- end }}
-  {{- if and .unsafe .variable (not .allowed) }}
-    {{- $unsafe = append $unsafe (printf "%s %s\n%s %s" .server .variable .where .unsafe) }}
   {{- end }}
   {{- if and (eq .server "broker") (hasPrefix "storepath" .key) .value }}
     {{- $paths = append $paths (toJson .value | trimPrefix "\"" | trimSuffix "\"") }}
@@ -60,7 +57,6 @@ WORKLOADS: {{ join " " $workloads }}
 VOLUMES: {{ join " " $volumes | quote }}
 CLAIMS: {{ join " " $claims }}
 SERVICES: {{ $name }}-namesrv={{ include "rocketd.componentOf" (list . "nameserver") }} {{ $name }}-proxy={{ include "rocketd.componentOf" (list . "proxy") }}
-UNSAFE_VARIABLES: {{ join "\n" $unsafe | toJson }}
 CUSTOMIZED: {{ uniq $customized | join " " | quote }} # the servers that have variables or volumes which the Job lacks
 {{- range $server, $names := $keys }}
 {{ upper $server }}_KEYS: {{ join "|" $names | quote }}
@@ -163,10 +159,9 @@ volumes:
 {{- $_ := set $metadata "annotations" (dict "helm.sh/hook" "pre-install,post-install,pre-upgrade,post-upgrade,pre-rollback,post-rollback"
   "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") }}
 {{- end }}
-{{- $workloads := list }}{{ $applied := list }}{{ $copies := list }}
+{{- $workloads := list }}{{ $copies := list }}
 {{- range splitList " " (last .).WORKLOADS }}
   {{- $workloads = append $workloads (base .) }}
-  {{- $applied = append $applied (printf "%s.applied" (base .)) }}
   {{- $copies = append $copies (printf "%s.checked" (base .)) }}
 {{- end }}
 ---
@@ -193,10 +188,10 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, delete], resourceNames: {{ toJson $workloads }}}
   {{- else }}
   - {apiGroups: [apps], resources: [statefulsets, deployments], verbs: [get, patch], resourceNames: {{ toJson $workloads }}}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: {{ toJson $applied }}}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: {{ toJson $workloads }}}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-resources]}
   - {apiGroups: [""], resources: [configmaps], verbs: [update], resourceNames: {{ toJson $copies }}}
-  - {apiGroups: [""], resources: [services], verbs: [get, patch], resourceNames: [{{ $name }}-namesrv, {{ $name }}-proxy]}
+  - {apiGroups: [""], resources: [services], verbs: [patch], resourceNames: [{{ $name }}-namesrv, {{ $name }}-proxy]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -237,7 +232,7 @@ data:
 {{- else }}
   {{- $_ := set $variables "RENDER" (include "rocketd.render" .) }}
   {{- include "rocketd.job" (dict "root" . "name" (printf "rollout-%s" $variables.RENDER) "variables" $variables
-    "scripts" (concat (list "kubernetes" "supersede" "services") $prepare (list "rollout" "apply" "complete"))) }}
+    "scripts" (concat (list "kubernetes" "supersede") $prepare (list "rollout" "apply" "complete"))) }}
 {{- end }}
 {{- end }}
 

@@ -35,7 +35,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "rocketd.labels" . | nindent 4 }}
 spec:
-  {{- if include "rocketd.hooks" . }}{{/* otherwise see scripts/services.sh */}}
+  {{- if include "rocketd.hooks" . }}{{/* otherwise see scripts/rollout.sh */}}
   selector: {{- $selector | nindent 4 }}
   {{- end }}
   ports:
