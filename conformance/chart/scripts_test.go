@@ -25,7 +25,7 @@ fetch_all pods
 blocking_brokers`
 
 func TestUpgradeWaitsOnlyForBrokersThatItWouldNotReplaceFirst(t *testing.T) {
-	const pod = `{"metadata": {"name": "mq-a-%d", "uid": "u"}, "status": {"conditions": [
+	const pod = `{"metadata": {"name": "mq-a-%d", "uid": "u", "labels": {"app.kubernetes.io/instance": "mq"}}, "status": {"conditions": [
 		{"type": "Initialized", "status": "True"}, {"type": "Ready", "observedGeneration": 1, "status": %q}]}}`
 	for ready, want := range map[string]string{"True True True": "", "False True True": "mq-a-1\n", "True False True": "mq-a-2\n", "True True False": ""} {
 		var items []string
@@ -37,7 +37,7 @@ func TestUpgradeWaitsOnlyForBrokersThatItWouldNotReplaceFirst(t *testing.T) {
 		work := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(work, "response"), response.Bytes(), 0o600))
 		cmd := exec.Command("sh", "-ec", listBlocking)
-		cmd.Dir, cmd.Env = chart+"/scripts", append(os.Environ(), "work="+work, "NAME=mq", "REPLICAS=a=3")
+		cmd.Dir, cmd.Env = chart+"/scripts", append(os.Environ(), "work="+work, "NAME=mq", "RELEASE=mq", "REPLICAS=a=3")
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Equal(t, want, string(out), ready)

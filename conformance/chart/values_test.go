@@ -147,12 +147,15 @@ func TestClientServicesGetTheirSelectorAfterTheCheck(t *testing.T) {
 	}
 }
 
+// The exception is the temporary Role of the hooks: it annotates the claims of removed groups, which the values do not name.
 func TestJobsChangeOnlyNamedObjects(t *testing.T) {
 	for _, hooks := range []string{"true", "false"} {
 		rules := render(t, "--set", "auth.enabled=true,upgrade.hooks="+hooks)["Role/mq-jobs"].Rules
 		require.NotEmpty(t, rules)
 		for _, rule := range rules {
-			if len(rule.Names) == 0 {
+			if hooks == "true" && slices.Equal(rule.Resources, []string{"persistentvolumeclaims"}) {
+				require.Equal(t, []string{"patch"}, rule.Verbs)
+			} else if len(rule.Names) == 0 {
 				require.Subset(t, []string{"list", "create"}, rule.Verbs, rule.Resources)
 			}
 		}

@@ -52,6 +52,7 @@ for group in $WANTED; do
 	if has "$group" "$joined"; then kept=$group; else added="$added $group"; fi
 done
 if $AUTH; then save_state auth true; fi
+protect_claims
 # Only the first step of a drain is wanted, which takes a group out of the producers' routes, so the command times out.
 for group in ${kept:+$added}; do mqadmin drainBroker -b "$group" --force --timeout 1s || true; done
 apply_resources
@@ -66,8 +67,9 @@ for group in $joined; do
 		continue
 	elif [ -e "$work/statefulsets/$NAME-$group" ]; then
 		remaining="$remaining $group"
+		instance=$(field "statefulsets/$NAME-$group" metadata.labels.app.kubernetes.io/instance) # Argo CD may have overwritten it
 		warn "$group is drained, but still runs; run kubectl delete statefulsets,services,configmaps,pdb" \
-			"-l app.kubernetes.io/instance=$RELEASE,rocketd/group=$group, and apply again"
+			"-l app.kubernetes.io/instance=$instance,rocketd/group=$group, and apply again"
 	else
 		decommission "$group"
 	fi

@@ -31,7 +31,12 @@ check_groups() {
 	local group running kept=
 	running=$(for pod in $brokers; do group_of "$pod"; done | sort -u | xargs)
 	for group in $running; do
-		if has "$group" "$WANTED"; then kept=$group; fi
+		if has "$group" "$WANTED"; then
+			kept=$group
+		elif [ -z "$(saved statefulsets "metadata.labels.rocketd/group=$group\$")" ]; then
+			reject "$group has running pods but no StatefulSet, so they would neither be drained nor removed;" \
+				"keep it in broker.groups for this upgrade, and remove it in a second one"
+		fi
 	done
 	[ -n "$kept" ] || reject "broker.groups has none of the installed groups ($running), so their messages could not be drained;" \
 		"add the new groups first, and remove the old ones in a second upgrade"

@@ -58,17 +58,20 @@ fetch() {
 }
 
 # fetch_all KIND: saves the objects of the release's servers, except those that are being deleted.
+# Argo CD can overwrite the instance label of the objects that it applies, so a StatefulSet is identified by its selector.
 fetch_all() {
-	local selector
+	local selector instance=",app.kubernetes.io/instance=$RELEASE" labels=metadata.labels
+	if [ "$1" = statefulsets ]; then instance= labels=spec.selector.matchLabels; fi
 	rm -rf "${work:?}/$1"
 	mkdir "$work/$1"
 	for selector in rocketd/group "app.kubernetes.io/name=$APP,app.kubernetes.io/component!=broker,app.kubernetes.io/component!=job"; do
-		must GET "$1?labelSelector=app.kubernetes.io/instance=$RELEASE,$selector"
-		flatten | awk -v dir="$work/$1" '
+		must GET "$1?labelSelector=$selector$instance"
+		flatten | awk -v dir="$work/$1" -v label="items.$labels.app.kubernetes.io/instance=$RELEASE" '
 			/^items\.metadata\.name=/ { file = dir "/" substr($0, index($0, "=") + 1) }
 			/^items\.metadata\.deletionTimestamp=/ { file = "/dev/null" }
+			$0 == label { own = 1 }
 			/^items\./ && !/managedFields|last-applied-configuration/ { text = text substr($0, 7) "\n" }
-			/^$/ { printf "%s", text >file; close(file); text = "" }'
+			/^$/ { if (own) printf "%s", text >file; close(file); text = ""; own = 0 }'
 	done
 	if grep -sL '^metadata.uid=' "$work/$1"/* | grep .; then reject "failed to parse the list of $1"; fi
 }

@@ -11,5 +11,7 @@ for set in $(saved statefulsets metadata.labels.rocketd/group=); do
 done
 await_brokers
 stop_if_superseded
+protect_claims
+if [ -z "${RENDER:-}" ]; then protect_pods; fi
 grow_volumes
 NAMESRV_ADDR=$next_nameservers

@@ -65,6 +65,12 @@ container:
     {{- end }}
 {{- end }}
 
+{{/* Arguments: the text of the pod's configuration, and the user's annotations. See scripts/argocd.sh. */}}
+{{- define "rocketd.statefulPodAnnotations" -}}
+{{- $argo := dict "argocd.argoproj.io/sync-options" "Prune=false" "argocd.argoproj.io/compare-options" "IgnoreExtraneous" }}
+{{- merge (dict "rocketd/config" (first . | sha256sum)) (last . | default dict) $argo | toYaml }}
+{{- end }}
+
 {{/* The administrator's credentials, for mqadmin. */}}
 {{- define "rocketd.adminEnv" -}}
 {{- if .Values.auth.enabled }}

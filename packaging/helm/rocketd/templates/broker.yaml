@@ -109,7 +109,7 @@ spec:
   template:
     metadata:
       labels: {{- $selector | nindent 8 }}
-      annotations: {{- merge (dict "rocketd/config" (toJson $files | sha256sum)) $.Values.broker.podAnnotations | toYaml | nindent 8 }}
+      annotations: {{- include "rocketd.statefulPodAnnotations" (list (toJson $files) $.Values.broker.podAnnotations) | nindent 8 }}
     spec: {{- include "rocketd.podSpec" (list $ (include "rocketd.brokerSpec" (list $ .)) $.Values.broker.pod) | nindent 6 }}
   {{- $storage := deepCopy $.Values.broker.storage }}
   {{- include "rocketd.merge" (list $storage (.storage | default dict)) }}

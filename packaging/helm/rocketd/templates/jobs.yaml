@@ -159,6 +159,8 @@ volumes:
 {{- $_ := set $metadata "annotations" (dict "helm.sh/hook" "pre-install,post-install,pre-upgrade,post-upgrade,pre-rollback,post-rollback"
   "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") }}
 {{- end }}
+{{- $claims := splitList " " (last .).CLAIMS }}{{ $pods := list }}
+{{- range $claims }}{{ $pods = append $pods (trimPrefix "data-" .) }}{{ end }}
 {{- $workloads := list }}{{ $copies := list }}
 {{- range splitList " " (last .).WORKLOADS }}
   {{- $workloads = append $workloads (base .) }}
@@ -174,7 +176,6 @@ kind: Role
 metadata: {{ toJson $metadata }}
 rules:
   - {apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list]}
-  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [patch], resourceNames: {{ splitList " " (last .).CLAIMS | toJson }}}
   - {apiGroups: [""], resources: [configmaps, events], verbs: [create]}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-state]}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [list]}
@@ -184,9 +185,12 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [{{ $name }}-auth]}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   {{- end }}
-  {{- if $hooks }}
+  {{- if $hooks }}{{/* the values do not name the claims of removed servers, which scripts/argocd.sh annotates */}}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [patch], resourceNames: {{ toJson $pods }}}
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get, delete], resourceNames: {{ toJson $workloads }}}
   {{- else }}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [patch], resourceNames: {{ toJson $claims }}}
   - {apiGroups: [apps], resources: [statefulsets, deployments], verbs: [get, patch], resourceNames: {{ toJson $workloads }}}
   - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: {{ toJson $workloads }}}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, patch], resourceNames: [{{ $name }}-resources]}
@@ -211,21 +215,23 @@ kind: ConfigMap
 metadata:
   name: {{ include "rocketd.name" . }}-resources
   labels: {{- include "rocketd.labels" . | nindent 4 }}
+  annotations:
+    rocketd/render: {{ include "rocketd.render" . | quote }} # Argo CD does not compare hooks, so it would miss values that only the Jobs use
   {{- if not (include "rocketd.hooks" .) }}
-  annotations: {rocketd/rollout: pending} # see scripts/complete.sh
+    rocketd/rollout: pending # see scripts/complete.sh
   {{- end }}
 data:
   resources.yaml: {{ dict "topics" .Values.topics "groups" .Values.groups "users" $users | toYaml | toJson }}
 
 {{- $variables := include "rocketd.jobVariables" . | fromYaml }}
 {{- if not (.Values.upgrade).serviceAccountName }}{{ include "rocketd.jobAccount" (list . $variables) }}{{ end }}
-{{- $prepare := list "configuration" "check" "passwords" "volumes" "prepare" }}
+{{- $prepare := list "argocd" "configuration" "check" "passwords" "volumes" "prepare" }}
 {{- if include "rocketd.hooks" . }}
   {{- $prepare = prepend $prepare "kubernetes" }}
   {{- include "rocketd.job" (dict "root" . "name" "prepare" "hook" "pre-install,pre-upgrade" "scripts" $prepare "variables" $variables) }}
   {{- include "rocketd.job" (dict "root" . "name" "prepare-rollback" "hook" "pre-rollback" "scripts" $prepare
     "variables" (merge (dict "ROLLBACK" true) $variables)) }}
-  {{- include "rocketd.job" (dict "root" . "name" "apply" "hook" "post-install,post-upgrade,post-rollback" "scripts" (list "kubernetes" "apply")
+  {{- include "rocketd.job" (dict "root" . "name" "apply" "hook" "post-install,post-upgrade,post-rollback" "scripts" (list "kubernetes" "argocd" "apply")
     "variables" $variables) }}
   {{- include "rocketd.job" (dict "root" . "name" "test" "hook" "test" "scripts" (list "test")
     "variables" (dict "CLUSTER" $variables.CLUSTER "PROXY" (printf "%s-proxy.%s" $variables.NAME $variables.DOMAIN))) }}

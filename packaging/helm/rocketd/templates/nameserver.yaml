@@ -72,7 +72,7 @@ spec:
   template:
     metadata:
       labels: {{- $selector | nindent 8 }}
-      annotations: {{- merge (dict "rocketd/config" (sha256sum $config)) .Values.nameserver.podAnnotations | toYaml | nindent 8 }}
+      annotations: {{- include "rocketd.statefulPodAnnotations" (list $config .Values.nameserver.podAnnotations) | nindent 8 }}
     spec: {{- include "rocketd.podSpec" (list . (include "rocketd.nameserverSpec" .) .Values.nameserver.pod) | nindent 6 }}
   volumeClaimTemplates: {{- include "rocketd.volumeClaim" (list .Values.nameserver.storage dict) | nindent 4 }}
 {{- range until $replicas }}
