@@ -13,7 +13,7 @@ WORKDIR /source
 COPY . .
 RUN sh packaging/tree linux "${TARGETARCH:-$(go env GOARCH)}" /release && sh packaging/image/layout.sh /release /image
 
-FROM busybox:1.37
+FROM busybox:1.38
 COPY --from=build /image /
 ENV ROCKETMQ_VERSION=5.5.0 \
 	ROCKETMQ_HOME=/home/rocketmq/rocketmq-5.5.0 \

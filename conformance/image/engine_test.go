@@ -114,7 +114,7 @@ var build = sync.OnceValue(func() error {
 	if err != nil {
 		return err
 	}
-	if err := importImage(base, "busybox:1.37"); err != nil {
+	if err := importImage(base, "busybox:1.38"); err != nil {
 		return err
 	}
 	env, err := exec.Command("go", "env", "GOROOT", "GOMODCACHE", "GOCACHE").Output()
