@@ -62,10 +62,10 @@ func (w *writer) writeArchive(p peer) {
 	w.stop(1)
 }
 
-func (w *testbed) awaitArchive(what string, done func(*diagnostics.Archive) bool) {
+func (w *testbed) awaitArchive(id int, what string, done func(*diagnostics.Archive) bool) {
 	testkit.Eventually(w.t, func() bool {
 		w.clock.Advance(200 * time.Millisecond)
-		report := w.at(1).report().Archive
+		report := w.at(id).report().Archive
 		return report != nil && done(report)
 	}, what)
 }
@@ -74,7 +74,7 @@ func (w *testbed) requireArchive() {
 	t, p := w.t, w.at(1)
 	require.NotContains(t, string(w.commitLog(1)), "message 24")
 	w.start(1)
-	w.awaitArchive("the listing", func(a *diagnostics.Archive) bool { return a.Known && a.Abandoned == 1 })
+	w.awaitArchive(1, "the listing", func(a *diagnostics.Archive) bool { return a.Known && a.Abandoned == 1 })
 	require.Zero(t, p.report().Archive.Damaged)
 	require.Equal(t, numbered(0, 30), p.bodies("Kept"))
 	require.Equal(t, numbered(0, 3), p.bodies("Unconsumed"))
@@ -97,6 +97,6 @@ func (w *testbed) requireMissingObject() {
 	oldest := glob(w.t, w.dir, "archive/*-r8760-*.rka")[0]
 	require.NoError(w.t, os.Remove(oldest))
 	w.start(1)
-	w.awaitArchive("the missing object", func(a *diagnostics.Archive) bool { return a.Damaged == 1 })
+	w.awaitArchive(1, "the missing object", func(a *diagnostics.Archive) bool { return a.Damaged == 1 })
 	require.Contains(w.t, w.at(1).report().Archive.DamagedObject, filepath.Base(oldest))
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,14 +28,16 @@ type content struct {
 	has     func(file []byte) bool
 }
 
-// contents lists, by archive, the formats that exist since 0.2.0.
-var contents = map[string][]content{
+// contents has the formats by the number of the first release that wrote them, and then by archive.
+var contents = map[int]map[string][]content{5: since020, 6: since030}
+
+var since020 = map[string][]content{
 	"alone-stopped": {{"config/timercheck", hasLastEnqueued}},
 	"states/archive": {
 		{"archive/" + objectName("r8760"), isCompressedObject},
 		{"archive/" + objectName("u1000"), isCompressedObject},
 		{"archive/" + objectName("r8760") + ".abandoned", matches(`.`)},
-		{"archive.catalog", hasAllCatalogEntries},
+		{"archive.catalog", hasCatalogEntries("AVR")},
 		{"config/topics.json", matches(`"expire.after.seconds":"3600"`)},
 	},
 	"states/journals": {
@@ -68,7 +71,7 @@ var contents = map[string][]content{
 		{"names/kvConfig.members.json", matches(`"lost":true`)},
 	},
 	"states/voters": {
-		{"1/election/raft.db", matches(`{"group":"[0-9a-f]{32}","known":\[[^]]+\],"version":3}`)},
+		{"1/election/raft.db", matches(`{"group":"[0-9a-f]{32}","known":\[[^]]+\],"version":[23]}`)},
 		{"names/kvConfig.members.json", matches(`"replicaId":1`)},
 	},
 	"states/rocksdb": {
@@ -88,25 +91,65 @@ var contents = map[string][]content{
 	},
 }
 
+var since030 = map[string][]content{
+	"states/archive": {{"archive/meta-*.manifest.json", matches(`"deletedTopics":{\s*"Recreated"`)}},
+	"states/bucket": {
+		{"bucket/*/*/meta-*.manifest.json", matches(`"objects":\[\s*"\d{20}-`)},
+		{"bucket/*/*/meta-*.consumerOffset.json", matches(`Kept@patient`)},
+		{"1/archive.identity", matches(`"owned":{\s*"`)},
+		{"1/archive.local", matches(`^version 1\nlocation `)},
+		{"names/kvConfig.members.json", matches(`"nonEmptyMs":[1-9]`)},
+	},
+	"states/bucket-restored": {
+		{"1/archive.takeover", matches(`"takeovers":`)},
+		{"1/rocketd.restored", matches(`^$`)},
+	},
+	"states/replica-archives": {
+		{"2/archive/" + objectName("r876000"), isCompressedObject},
+		{"2/archive.identity", matches(`(?s)"complete":true.*"masterArchives":true.*"slave":true`)},
+	},
+	"states/restore-markers": {{"1/rocketd.restored", matches(`^$`)}, {"2/rocketd.restoring", matches(`^$`)}},
+	"states/elected-restore": {{"2/config/rewinds.json", matches(`"elected":true`)}},
+	"states/stale-slave": {
+		{"1/config/slaves.json", matches(`"reportingSlaves":\[1`)},
+		{"2/config/slaves.json", matches(`"deletionOffsets":{`)},
+		{"names/kvConfig.members.json", matches(`"leftMs":[1-9]`)},
+		{"2/commitlog/*", matches(`"group":"latecomer"`)},
+	},
+	"states/unfinished": {
+		{"config/consumerOffset.json", matches(`"resets":{\s*"Plain@reader"`)},
+		{"commitlog/*", matches(`ROCKETD_CHECK_ROLLBACK\x01true`)},
+	},
+	"states/dismissals": {{"names/kvConfig.json", matches(`"broker-silent/broker-a/[^}]*decommissions`)}},
+}
+
 // An archive that lacked a format would let the other tests pass without reading it.
 func TestArchivesContainEveryFormat(t *testing.T) {
 	t.Parallel()
-	releases := glob(t, "testdata", "*/states")
-	require.Contains(t, releases, filepath.Join("testdata", "5", "states"))
-	for _, release := range releases {
-		for name, all := range contents {
-			eachArchive(t, filepath.Join(release, "..", name+".tar.gz"), func(t *testing.T, _, dir string, _ time.Time) {
-				for i, c := range all {
-					found := slices.ContainsFunc(glob(t, dir, c.pattern), func(file string) bool {
-						text, err := os.ReadFile(file)
-						require.NoError(t, err)
-						return c.has(text)
-					})
-					assert.True(t, found, "row %d: %s", i, c.pattern)
-				}
-			})
+	newest := len(glob(t, "testdata", "[0-9]*"))
+	require.GreaterOrEqual(t, newest, 6)
+	// Later releases do not mark the objects as foreign when an empty store finds them.
+	requireContents(t, "testdata/5/states/archive.tar.gz", []content{{"archive.catalog", hasCatalogEntries("F")}})
+	for first, archives := range contents {
+		for release := first; release <= newest; release++ {
+			for name, all := range archives {
+				requireContents(t, filepath.Join("testdata", strconv.Itoa(release), name+".tar.gz"), all)
+			}
 		}
 	}
+}
+
+func requireContents(t *testing.T, archive string, all []content) {
+	eachArchive(t, archive, func(t *testing.T, _, dir string, _ time.Time) {
+		for i, c := range all {
+			found := slices.ContainsFunc(glob(t, dir, c.pattern), func(file string) bool {
+				text, err := os.ReadFile(file)
+				require.NoError(t, err)
+				return c.has(text)
+			})
+			assert.True(t, found, "row %d: %s", i, c.pattern)
+		}
+	})
 }
 
 func matches(expression string) func([]byte) bool { return regexp.MustCompile(expression).Match }
@@ -122,12 +165,14 @@ func isCompressedObject(object []byte) bool {
 	return bytes.HasPrefix(object, []byte(zstdMagic)) && bytes.HasSuffix(object, []byte("RKTDARC1"))
 }
 
-func hasAllCatalogEntries(catalog []byte) bool {
-	kinds := map[byte]bool{}
-	for ; len(catalog) > 0; catalog = catalog[8+binary.BigEndian.Uint32(catalog):] {
-		kinds[catalog[8]] = true
+func hasCatalogEntries(kinds string) func([]byte) bool {
+	return func(catalog []byte) bool {
+		missing := kinds
+		for ; len(catalog) > 0; catalog = catalog[8+binary.BigEndian.Uint32(catalog):] {
+			missing = strings.ReplaceAll(missing, string(catalog[8:9]), "")
+		}
+		return missing == ""
 	}
-	return kinds['A'] && kinds['V'] && kinds['R'] && kinds['F']
 }
 
 // hasLastEnqueued checks the numbers 7 and 8 of timercheck.

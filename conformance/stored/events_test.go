@@ -79,10 +79,15 @@ func (w *writer) restore(backup string) {
 // expireCommitLog makes retention delete all messages that Broker 1 has now. It takes a minute after a start.
 func (w *writer) expireCommitLog(p peer) {
 	p.sendAll("Large", fileOfBodies)
+	w.expireFiles(1, p)
+}
+
+// expireFiles makes retention delete all commit log files of a Broker but the last.
+func (w *writer) expireFiles(id int, p peer) {
 	p.call(protocol.UpdateBrokerConfig, []byte("fileReservedTime=0\ncleanResourceInterval=500\n"))
 	testkit.EventuallyWithin(w.t, 3*time.Minute, func() bool {
 		p.call(protocol.DeleteExpiredCommitLog, nil)
-		return len(glob(w.t, w.store(w.dir, 1), "commitlog/*")) == 1 && len(glob(w.t, w.store(w.dir, 1), "consumequeue/Large/0/*")) == 1
+		return len(glob(w.t, w.store(w.dir, id), "commitlog/*")) == 1 && len(glob(w.t, w.store(w.dir, id), "consumequeue/Large/0/*")) == 1
 	}, "retention")
 	p.call(protocol.UpdateBrokerConfig, []byte("fileReservedTime=72\n"))
 }

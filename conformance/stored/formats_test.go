@@ -68,6 +68,7 @@ func TestFormatsOfEarlierReleases(t *testing.T) {
 func lightKeys(rollWindow string) map[string]string {
 	return map[string]string{
 		"enableLmq": "true", "enableMultiDispatch": "true", "timerRollWindowSlot": rollWindow, "mappedFileSizeConsumeQueue": "4000", "maxIndexNum": "1000",
+		"slaveTimeout": "20", // for deleteWithoutSlave
 	}
 }
 
@@ -126,8 +127,16 @@ func (w *writer) writeTables(p peer) {
 	p.send("Parent", 0, "after the snapshot", message.PropInnerMultiDispatch, "%LMQ%short")
 	p.call(protocol.UpdateAndCreateTopic, nil, topicFields("Journaled")...)
 	p.call(protocol.UpdateAndCreateSubscriptionGroup, []byte(`{"groupName":"Journaled","retryMaxTimes":3}`))
-	p.call(protocol.DeleteTopicInBroker, nil, "topic", "Bulk0")
-	p.call(protocol.DeleteSubscriptionGroup, nil, "groupName", "Bulk0")
+	p.deleteWithoutSlave(protocol.DeleteTopicInBroker, "topic", "Bulk0")
+	p.deleteWithoutSlave(protocol.DeleteSubscriptionGroup, "groupName", "Bulk0")
+}
+
+// deleteWithoutSlave sends a deletion to a master whose slave is down. It applies, even if the wait for that slave times out.
+func (p peer) deleteWithoutSlave(code int32, fields ...string) {
+	p.t.Helper()
+	resp, err := p.client.Call(testkit.Context(p.t), p.addr, request(code, nil, fields...))
+	require.NoError(p.t, err)
+	require.Contains(p.t, []int32{protocol.Success, protocol.FlushSlaveTimeout}, resp.Code, resp.Remark)
 }
 
 func (p peer) admin() *adminclient.Admin {
@@ -161,7 +170,7 @@ func (w *testbed) requireTables() {
 	require.Contains(t, string(p.call(protocol.GetSubscriptionGroupConfig, nil, "group", "Journaled").Body), `"retryMaxTimes":3`)
 
 	// The broadcasting consumer is offline while its topic is re-created.
-	p.call(protocol.DeleteTopicInBroker, nil, "topic", "News")
+	p.deleteWithoutSlave(protocol.DeleteTopicInBroker, "topic", "News")
 	p.sendAll("News", numbered(0, 3))
 	p.subscribeToBroadcast()
 	pull := pullRequest("News", 0, 2)

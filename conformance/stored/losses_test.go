@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/model/diagnostics"
-	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
 )
 
@@ -53,10 +52,7 @@ func (w *testbed) requireRestored() {
 	require.EqualValues(t, 4, discards[i].Count)
 	require.Equal(t, []diagnostics.Place{{From: 5, End: 9}}, discards[i].Places)
 
-	resp, err := w.client.Call(testkit.Context(t), p.addr, pullRequest("Plain", 0, 15))
-	require.NoError(t, err)
-	next, _ := resp.Field("nextBeginOffset")
-	require.Equal(t, "10", next, "a consumer is rewound to the first message after the loss")
+	p.requireRewind(15, "10") // the first message after the loss
 	require.Equal(t, numbered(0, 20), p.bodies("Plain"))
 
 	require.ErrorContains(t, p.trySend("Plain", []byte("rejected")), "drain")

@@ -10,7 +10,7 @@
 //
 // where CHECKOUT is the absolute path of the release's source tree. The archives in features/ hold POP state, users and
 // the progress of a route. formats_test.go lists those in formats/, and states_test.go those in states/.
-// The numbers 1 to 5 are the releases 292d53e, 2c98264, 95b2084, 8f41a44 and f15132f1 (0.2.0).
+// The numbers 1 to 6 are the releases 292d53e, 2c98264, 95b2084, 8f41a44, f15132f1 (0.2.0) and 2b73c934 (0.3.0).
 // Apache RocketMQ wrote those in java/controller/, with -write-controller-mode.
 package stored
 

@@ -39,6 +39,20 @@ var states = map[string]struct {
 	"acting-master": {acting, (*writer).writeActingMaster, checks{"promotion": (*testbed).requireActingMaster}},
 	"voters":        {changedVoters, (*writer).writeChangedVoters, checks{"election": (*testbed).requireVoters, "replica id": (*testbed).requireReplicaID}},
 	"rocksdb":       {onRocksDB, (*writer).writeConversions, checks{"conversion": (*testbed).requireConversions}},
+
+	// Since 0.3.0:
+	"bucket":          {archivingPair, (*writer).writeBucket, checks{"owner": (*testbed).requireBucketInPlace, "restore": (*testbed).requireRestoreFromBucket}},
+	"bucket-restored": {archivingPair, (*writer).writeBucketRestored, checks{"takeover": (*testbed).requireBucket}},
+	"replica-archives": {archivingPair, (*writer).writeReplicaArchives, checks{
+		"master": (*testbed).requireMasterArchive, "promotion": (*testbed).requireSlaveArchive,
+	}},
+	"restore-markers": {setups["pair"], (*writer).writeRestoreMarkers, checks{
+		"complete": (*testbed).requireCompleteRestore, "interrupted": (*testbed).requireInterruptedRestore,
+	}},
+	"elected-restore": {setups["elected"], (*writer).writeElectedRestore, checks{"election": (*testbed).requireBothEpochs}},
+	"stale-slave":     {noRecentMessages, (*writer).writeStaleSlave, checks{"promotion": (*testbed).requireStaleSlave}},
+	"unfinished":      {setups["alone"], (*writer).writeUnfinished, checks{"reset and commit": (*testbed).requireUnfinished}},
+	"dismissals":      {setups["pair"], (*writer).writeDismissals, checks{"doctor": (*testbed).requireDismissals}},
 }
 
 func TestStatesOfEarlierReleases(t *testing.T) {

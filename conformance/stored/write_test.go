@@ -106,13 +106,17 @@ func (p peer) fill() {
 
 // transact sends a half message and then commits it or rolls it back.
 func (p peer) transact(body string, decision int32) {
+	p.call(protocol.EndTransaction, nil, append(p.sendHalf(body), "commitOrRollback", fmt.Sprint(decision), "fromTransactionCheck", "false")...)
+}
+
+// sendHalf sends a half message, and returns the fields that identify it in END_TRANSACTION.
+func (p peer) sendHalf(body string) []string {
 	half := p.send("Decided", 0, body, "TRAN_MSG", "true", "PGROUP", "deciders")
 	offset, _ := half.Field("queueOffset")
 	id, _ := half.Field("msgId")
 	_, phyOffset, err := message.ParseOffsetMsgID(id)
 	require.NoError(p.t, err)
-	p.call(protocol.EndTransaction, nil, "producerGroup", "deciders", "tranStateTableOffset", offset, "commitLogOffset", fmt.Sprint(phyOffset),
-		"commitOrRollback", fmt.Sprint(decision), "fromTransactionCheck", "false", "msgId", "id of "+body)
+	return []string{"producerGroup", "deciders", "tranStateTableOffset", offset, "commitLogOffset", fmt.Sprint(phyOffset), "msgId", "id of " + body}
 }
 
 // sendPending sends the messages that must still be pending in the archive: delayed, scheduled, half and retry
