@@ -21,7 +21,7 @@ type contendedHold struct {
 }
 
 func (g contendedHold) Get(_ func(store.GetRequest) (*store.Batch, error), r store.GetRequest) (*store.Batch, *store.Arrival, error) {
-	g.queues.Take(pop.Queue{Topic: r.Topic, Group: "G", QueueID: r.QueueID})
+	g.queues.Take(Queue{Topic: r.Topic, Group: "G", QueueID: r.QueueID})
 	return &store.Batch{Status: store.NoMatchedMessage, NextOffset: r.Offset}, &store.Arrival{Topic: r.Topic, QueueID: r.QueueID}, nil
 }
 
