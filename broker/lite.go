@@ -64,7 +64,7 @@ func (b *Broker) newLite(cfg *Config) *lite.Service {
 			return protocol.Errorf(protocol.SystemError, "the broker[%s] is a slave: lite topics are consumed from the master", cfg.BrokerIP1)
 		},
 		CheckPop: b.pops.CheckLitePop, AcceptsWrites: b.replication.AcceptsWrites, HandingOver: b.handingOver,
-		ReadError: b.readError, Route: b.registrar.Route, RemoteQueues: b.registrar.RemoteQueues,
+		ReadError: b.readError, Route: b.registrar.Route, RemoteQueues: b.registrar.RemoteQueues, OrderConf: b.registrar.OrderConf,
 		Accounting: b.accounting,
 	})
 }

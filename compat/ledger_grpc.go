@@ -46,6 +46,12 @@ var grpcLedger = []Entry{
 	{"grpc-go-ack", "grpc", Deliberate, "If the AckMessage of a Go client fails because of an outage or overload, the call ends with the gRPC error INTERNAL instead of a status in the response.", "The Go simple consumer ignores the status, and would report a lost acknowledgement as a success.", nil},
 	{"proxy-remoting-errors", "grpc", Deliberate, "A write for a Broker that has only slaves gets SERVICE_NOT_AVAILABLE. The route of TBW102 needs no permission.", "Older producers do not retry a slave's SYSTEM_BUSY. Producers need that route to auto-create a topic, and a NameServer gives it to anyone.", nil},
 	{"proxy-keeps-brokers", "grpc", Deliberate, "The Proxy keeps a Broker in topic routes for up to 35 s while a restarted NameServer lacks it, and a replica group for up to 10 s while it lacks its master. Apache RocketMQ uses each response as it is.", "FIFO message groups and lite topics would move to other queues, and lose their order.", nil},
+	{"proxy-order-conf", "grpc", Deliberate,
+		"A topic's orderConf also applies to a Proxy in local mode, and is in the routes of the remoting port. A Broker in it that has no " +
+			"master keeps its message groups, whose sends fail, and a malformed value fails only sends " +
+			"(docs/reference/proxy.md#queues-of-message-groups). The Java Proxy applies it only to gRPC sends in cluster mode, moves message " +
+			"groups while a Broker has only slaves, and cannot load the topic's route if a Broker is missing or the value is malformed.",
+		"Operators set it so that message groups keep their queues, and their order.", nil},
 	{"proxy-failover", "grpc", Deliberate,
 		"During a failover the Proxy moves waiting pulls and pops to the new master, and holds writes that are safe to repeat for up to 2.5 " +
 			"s. It sends a remoting client's last heartbeat first on each new Broker connection. Apache RocketMQ fails these requests, and " +

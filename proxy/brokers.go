@@ -48,6 +48,7 @@ type Brokers interface {
 type Part struct {
 	Broker string
 	*protocol.TopicConfig
+	OrderConf *string // the orderTopicConf of the topic's route, if the part comes from a route
 }
 
 // Place is one Broker in a topic route.
@@ -161,7 +162,10 @@ func Own(b Broker, tls *certs.Client, log zerolog.Logger) Brokers {
 
 func (l *localBroker) Handle(ctx context.Context, broker string, peer remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
 	resp, err := l.Local.Handle(ctx, broker, peer, req)
-	if errors.Is(err, backend.ErrUnknownBroker) {
+	switch unknown := errors.Is(err, backend.ErrUnknownBroker); {
+	case unknown && req.Code == protocol.SendMessage:
+		err = fmt.Errorf("%w: no master of broker %s is registered with the NameServers", err, clipName(broker))
+	case unknown:
 		err = fmt.Errorf("%w: %w", err, reject(v2.Code_INVALID_RECEIPT_HANDLE, "receipt handle is of broker %s, this is %s", clipName(broker), l.broker.Name()))
 	}
 	return resp, err
@@ -169,7 +173,7 @@ func (l *localBroker) Handle(ctx context.Context, broker string, peer remoting.P
 
 func (l *localBroker) Parts(_ context.Context, topic string) ([]Part, error) {
 	if config, ok := l.broker.Topic(topic); ok {
-		return []Part{{l.broker.Name(), config}}, nil
+		return []Part{{Broker: l.broker.Name(), TopicConfig: config}}, nil
 	}
 	return nil, nil
 }

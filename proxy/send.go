@@ -105,20 +105,56 @@ func (s *Server) checkSend(ctx context.Context, req *v2.SendMessageRequest) ([]P
 			return nil, nil, err
 		}
 	}
-	if local, ok := s.Brokers.(*localBroker); ok {
-		if slices.ContainsFunc(messages, func(m checkedMessage) bool { return m.messageType == v2.MessageType_LITE }) {
-			topic, err = s.liteParts(ctx, name)
-		} else if local.IsDrained(ctx, backend.Part(topic[0])) {
-			topic, err = convertParts(local.DrainTargets(ctx, backend.Part(topic[0])))
-		}
-		if err != nil {
-			return nil, nil, err
-		}
+	if topic, err = s.sendTargets(ctx, topic, messages); err != nil {
+		return nil, nil, err
 	}
 	if writableQueues(topic) == 0 {
 		return nil, nil, reject(v2.Code_FORBIDDEN, "no writable queue")
 	}
 	return topic, messages, nil
+}
+
+// sendTargets returns the Brokers among whose writable queues the messages are placed. served is the result of Brokers.Parts.
+func (s *Server) sendTargets(ctx context.Context, served []Part, messages []checkedMessage) ([]Part, error) {
+	first, drained := served[0], false
+	local, isLocal := s.Brokers.(*localBroker)
+	if isLocal {
+		route := local.SendRoute(ctx, backend.Part(first))
+		first.OrderConf, drained = route.OrderConf, route.Drained
+	}
+	ordered, err := orderedParts(first)
+	switch {
+	case err != nil:
+		return nil, err
+	case ordered != nil:
+		own := slices.IndexFunc(ordered, func(p Part) bool { return p.Broker == first.Broker })
+		if isLocal && own >= 0 && !slices.ContainsFunc(messages, func(m checkedMessage) bool { return m.orderKey() != "" }) {
+			return ordered[own : own+1], nil // the client has chosen this Broker, and any queue will do
+		}
+		return ordered, nil
+	case !isLocal:
+		return served, nil
+	case slices.ContainsFunc(messages, func(m checkedMessage) bool { return m.messageType == v2.MessageType_LITE }):
+		return s.liteParts(ctx, first.TopicName)
+	case drained:
+		return convertParts(local.DrainTargets(ctx, backend.Part(first)))
+	}
+	return served, nil
+}
+
+// orderedParts returns the queues in a topic's orderConf, or nil if it has none. They include those of Brokers that are
+// down, so that no message group changes its queue.
+func orderedParts(topic Part) (parts []Part, _ error) {
+	queues, err := publish.OrderedQueues(topic.OrderConf)
+	if err != nil {
+		return nil, reject(v2.Code_INTERNAL_SERVER_ERROR, "topic %s: %v; correct it with mqadmin updateOrderConf", topic.TopicName, err)
+	}
+	for _, q := range queues {
+		config := *topic.TopicConfig
+		config.Perm, config.WriteQueueNums = q.Perm, q.WriteQueueNums
+		parts = append(parts, Part{Broker: q.BrokerName, TopicConfig: &config})
+	}
+	return parts, nil
 }
 
 // sendWithFailover tries other Brokers if one does not respond, unless the order key fixes the queue.

@@ -13,7 +13,7 @@ import (
 // The expected queues are those that Java's Proxy selects, so that a message group stays ordered across a migration.
 func TestMessageGroupMapsToSameQueueAsInJava(t *testing.T) {
 	part := func(broker string, queues int32) Part {
-		return Part{broker, protocol.NewTopicConfig("T", queues, queues, protocol.PermWrite)}
+		return Part{Broker: broker, TopicConfig: protocol.NewTopicConfig("T", queues, queues, protocol.PermWrite)}
 	}
 	one, two := []Part{part("a", 4)}, []Part{part("a", 1), part("b", 3)}
 	for _, row := range []struct {

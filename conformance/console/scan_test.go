@@ -16,7 +16,10 @@ import (
 	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/protocol"
+	"rocketd/rmqtest"
 	"rocketd/rmqtest/grpctest"
+	"rocketd/tools/adminclient"
 )
 
 // orderKeys follows a list to its end and returns its keys.
@@ -66,8 +69,18 @@ func TestListsAreOrderedByTimeAcrossBrokers(t *testing.T) {
 
 func TestATestMessageJoinsTheQueueOfItsMessageGroup(t *testing.T) {
 	t.Parallel()
-	s := inProcess(t)
+	for name, orderConf := range map[string]string{"all queues": "", "orderConf": "broker-a:1"} {
+		t.Run(name, func(t *testing.T) { testQueueOfMessageGroup(t, orderConf) })
+	}
+}
+
+func testQueueOfMessageGroup(t *testing.T, orderConf string) {
+	s := inProcess(t, rmqtest.Config("orderMessageEnable", "true"))
 	s.mustAdmin("updateTopic -t orders -a +message.type=FIFO")
+	if orderConf != "" {
+		s.must(s.admin.CallNameServer(adminclient.Request(protocol.PutKVConfig,
+			protocol.PutKVConfigHeader{Namespace: protocol.NamespaceOrderTopic, Key: "orders", Value: orderConf})))
+	}
 	producer, err := mq.NewProducer(&mq.Config{Endpoint: grpctest.Serve(t, s.servers), Credentials: &credentials.SessionCredentials{}}, mq.WithTopics("orders"))
 	require.NoError(t, err)
 	require.NoError(t, producer.Start())

@@ -59,6 +59,7 @@ var actions = map[int32]protocol.Actions{
 	protocol.PullMessage:               protocol.Sub,
 	protocol.ConsumeMessageDirectly:    protocol.Sub,
 	protocol.UpdateConsumerOffset:      protocol.Sub | protocol.Update,
+	protocol.GetRouteInfoByTopic:       protocol.Pub | protocol.Sub | protocol.Get,
 	protocol.SendMessageV2:             protocol.Pub,
 	protocol.UpdateAndCreateTopic:      protocol.Create,
 	protocol.DeleteTopicInBroker:       protocol.Delete,

@@ -77,6 +77,11 @@ func (rq *request) chooseQueue(t *doctor.Topic, messageGroup string) (to destina
 	if _, err := rq.writableBroker(t.Name, ""); err != nil {
 		return to, err
 	}
+	if messageGroup != "" {
+		if to, err = rq.orderedQueue(t, messageGroup); err != nil || to.broker != nil {
+			return to, err
+		}
+	}
 	var queues []destination
 	for _, p := range t.Parts {
 		if !isWritable(p) || messageGroup == "" && queues != nil {
@@ -97,6 +102,32 @@ func (rq *request) chooseQueue(t *doctor.Topic, messageGroup string) (to destina
 		return queues[0], nil
 	}
 	return queues[publish.QueueOfGroup(messageGroup, int32(len(queues)))], nil
+}
+
+// orderedQueue returns the queue of a message group under the topic's orderConf, or no Broker if it has none.
+func (rq *request) orderedQueue(t *doctor.Topic, messageGroup string) (to destination, err error) {
+	route, err := rq.Route(t.Name)
+	if err != nil {
+		return to, err
+	}
+	queues, err := publish.OrderedQueues(route.OrderTopicConf)
+	if queues == nil {
+		return to, err
+	}
+	var total int32
+	for _, q := range queues {
+		total += q.WriteQueueNums
+	}
+	id := publish.QueueOfGroup(messageGroup, total)
+	for ; id >= queues[0].WriteQueueNums; queues = queues[1:] {
+		id -= queues[0].WriteQueueNums
+	}
+	i := slices.IndexFunc(t.Parts, func(p doctor.Part) bool { return p.Broker.Name == queues[0].BrokerName })
+	if i < 0 {
+		return to, reject(http.StatusConflict, i18n.T("No Broker currently accepts messages for {1}.", t.Name))
+	}
+	cfg, err := rq.topicConfigAt(t.Parts[i].Broker.Addr, t.Name)
+	return destination{t.Parts[i].Broker, id, messageTypeOf(cmp.Or(cfg, &protocol.TopicConfig{}))}, err
 }
 
 // delayProperty returns the property that delays a message on a Broker. Without the timer, as on 4.x, the delay must

@@ -99,7 +99,15 @@ func (s *Service) isHome(ctx context.Context, parent, name string) bool {
 	ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, routeTimeout)
 	defer cancel()
 	route, err := s.Route(ctx, parent)
-	return err != nil || s.hashesHere(route.QueueDatas, name)
+	return err != nil || s.hashesHere(sendQueues(route.QueueDatas, route.OrderTopicConf), name)
+}
+
+// sendQueues returns the queues among which Proxies place lite topics: those of a valid orderConf, or else the registered ones.
+func sendQueues(registered []protocol.QueueData, orderConf *string) []protocol.QueueData {
+	if ordered, _ := publish.OrderedQueues(orderConf); ordered != nil {
+		return ordered
+	}
+	return registered
 }
 
 // hashesHere reports whether a lite topic's hash selects this Broker among the queues of its parent topic.

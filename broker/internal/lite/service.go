@@ -67,6 +67,8 @@ type Deps struct {
 	Route         func(ctx context.Context, topic string) (*protocol.TopicRoute, error)
 	// RemoteQueues returns the queues that a topic has on other Brokers, from a cache.
 	RemoteQueues func(ctx context.Context, topic string) (queues []protocol.QueueData, known bool)
+	// OrderConf returns the orderTopicConf in a topic's route, or nil, from the same cache.
+	OrderConf func(ctx context.Context, topic string) *string
 
 	Accounting Accounting
 }

@@ -167,7 +167,8 @@ func (s *Service) sharedRoute(ctx context.Context, parent string) []protocol.Que
 	if !ok || len(remote) == 0 {
 		return nil
 	}
-	return append(slices.Clip(remote), protocol.QueueData{BrokerName: s.BrokerName, Perm: own.Perm, WriteQueueNums: own.WriteQueueNums})
+	all := append(slices.Clip(remote), protocol.QueueData{BrokerName: s.BrokerName, Perm: own.Perm, WriteQueueNums: own.WriteQueueNums})
+	return sendQueues(all, s.OrderConf(ctx, parent))
 }
 
 // decidesOwner reports whether this Broker has messages of an exclusive lite topic, or will get them. Other Brokers must

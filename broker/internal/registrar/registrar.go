@@ -101,7 +101,7 @@ type Registrar struct {
 	deps        Deps
 	rediscover  notify.Signal
 	attemptDone notify.Broadcast // signalled whenever a registration has finished
-	routes      *ttlcache.Cache[string, []protocol.QueueData]
+	routes      *ttlcache.Cache[string, remoteRoute]
 
 	mu         sync.Mutex
 	servers    []*nameServer
@@ -140,7 +140,7 @@ type nameServer struct {
 func New(deps Deps) *Registrar {
 	r := &Registrar{
 		deps: deps, rediscover: notify.NewSignal(), stopped: make(chan struct{}),
-		routes: ttlcache.New[string, []protocol.QueueData](deps.Clock, routeTTL, maxRoutes),
+		routes: ttlcache.New[string, remoteRoute](deps.Clock, routeTTL, maxRoutes),
 	}
 	if d := deps.Settings().Discovery; !d.Dynamic() {
 		r.setServers(splitAddrs(d.NamesrvAddr))

@@ -73,24 +73,42 @@ func (r *Registrar) Route(ctx context.Context, topic string) (*protocol.TopicRou
 	})
 }
 
+// remoteRoute is the cached part of a topic's route.
+type remoteRoute struct {
+	queues    []protocol.QueueData // on other Brokers; nil if the route was never fetched
+	orderConf *string
+}
+
 // RemoteQueues returns the queues that a topic has on other Brokers, from a cache. While the NameServers are
 // unreachable it returns the last result; known is false if there is none. The result must not be modified.
 func (r *Registrar) RemoteQueues(ctx context.Context, topic string) (queues []protocol.QueueData, known bool) {
-	queues, fresh := r.routes.GetStale(topic)
+	route, known := r.cachedRoute(ctx, topic)
+	return route.queues, known
+}
+
+// OrderConf returns the orderTopicConf in a topic's route, or nil, from the cache of RemoteQueues.
+func (r *Registrar) OrderConf(ctx context.Context, topic string) *string {
+	route, _ := r.cachedRoute(ctx, topic)
+	return route.orderConf
+}
+
+func (r *Registrar) cachedRoute(ctx context.Context, topic string) (cached remoteRoute, known bool) {
+	cached, fresh := r.routes.GetStale(topic)
 	if fresh || len(r.Addrs()) == 0 {
-		return queues, true
+		return cached, true
 	}
-	if queues != nil {
-		r.routes.Put(topic, queues) // concurrent callers use the stale entry instead of waiting
+	if cached.queues != nil {
+		r.routes.Put(topic, cached) // concurrent callers use the stale entry instead of waiting
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, r.deps.Clock, routeTimeout)
 	defer cancel()
 	route, err := r.Route(ctx, topic)
 	if e, rejected := errors.AsType[*rejectedError](err); err != nil && (!rejected || e.resp.Code != protocol.TopicNotExist) {
-		return queues, queues != nil
+		return cached, cached.queues != nil
 	}
 	name := r.deps.Settings().Name
-	queues = slices.DeleteFunc(append([]protocol.QueueData{}, route.QueueDatas...), func(q protocol.QueueData) bool { return q.BrokerName == name })
-	r.routes.Put(topic, queues)
-	return queues, true
+	queues := slices.DeleteFunc(append([]protocol.QueueData{}, route.QueueDatas...), func(q protocol.QueueData) bool { return q.BrokerName == name })
+	cached = remoteRoute{queues, route.OrderTopicConf}
+	r.routes.Put(topic, cached)
+	return cached, true
 }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // local.go: serves clients from the Broker in this process, and forwards the calls that belong to another Broker: those
-// that reach a slave, sends to a drained Broker (the Go client ignores the permissions in a route), and calls for another
-// Broker on the same host (routes cannot express different gRPC ports). Deviation: LEDGER.md, grpc-forward.
+// that reach a slave, sends to a drained Broker (the Go client ignores the permissions in a route), sends that an orderConf
+// places elsewhere, and calls for another Broker on the same host (routes cannot express different gRPC ports).
+// Deviations: LEDGER.md, grpc-forward, proxy-order-conf.
 
 package backend
 
@@ -47,16 +48,16 @@ type Broker interface {
 type Local struct {
 	broker  Broker
 	remote  *Cluster
-	drained *loadingCache[bool]     // by topic: the NameServers list this Broker without write permission
-	others  *loadingCache[[]string] // by topic: see OtherReadableBrokers
-	reached sync.Map                // the names of the other Brokers that requests were forwarded to
+	sends   *loadingCache[SendRoute] // by topic
+	others  *loadingCache[[]string]  // by topic: see OtherReadableBrokers
+	reached sync.Map                 // the names of the other Brokers that requests were forwarded to
 }
 
 // NewLocal returns a Local for b. cfg is used to reach the NameServers and the other Brokers.
 func NewLocal(b Broker, cfg Config) *Local {
 	remote := NewCluster(cfg)
 	remote.local = b
-	return &Local{broker: b, remote: remote, drained: newLoadingCache[bool](wall), others: newLoadingCache[[]string](wall)}
+	return &Local{broker: b, remote: remote, sends: newLoadingCache[SendRoute](wall), others: newLoadingCache[[]string](wall)}
 }
 
 // SetDial replaces the dialer for the NameServers and the other Brokers. The simulator calls it before the first request.
@@ -175,7 +176,7 @@ func (l *Local) Route(ctx context.Context, topic string, client netip.Addr) (rou
 		if replicas := l.remote.hostsOf(ctx, l.broker.Name()); len(replicas) > 1 {
 			hosts = append(hosts, replicas[1:]...)
 		}
-		parts := l.withLocal(all, Part{l.broker.Name(), config})
+		parts := l.withLocal(all, Part{Broker: l.broker.Name(), TopicConfig: config})
 		route = append(route, Place{parts[slices.IndexFunc(parts, l.isLocal)], hosts})
 	}
 	slices.SortFunc(route, func(a, b Place) int { return cmp.Compare(a.Part.Broker, b.Part.Broker) })
@@ -185,19 +186,32 @@ func (l *Local) Route(ctx context.Context, topic string, client netip.Addr) (rou
 	return route, err
 }
 
-// IsDrained reports whether this Broker has lost write permission for a topic, so that sends must go to other Brokers.
-// It queries the NameServers, which alone know about wipeWritePerm, and also checks the topic's own permission.
-func (l *Local) IsDrained(ctx context.Context, local Part) bool {
-	drained, _ := l.drained.getQuickly(ctx, local.TopicName, func(ctx context.Context) (bool, error) {
+// SendRoute is what sends need from a topic's route.
+type SendRoute struct {
+	Drained   bool // this Broker has lost write permission, so that sends must go to other Brokers
+	OrderConf *string
+}
+
+// SendRoute queries the NameServers, which alone know about wipeWritePerm and updateOrderConf. It does not wait long for
+// them, so that this Broker accepts sends while they are down.
+func (l *Local) SendRoute(ctx context.Context, local Part) SendRoute {
+	found, _ := l.sends.getQuickly(ctx, local.TopicName, func(ctx context.Context) (SendRoute, error) {
 		route, err := l.remote.fetchRoute(ctx, local.TopicName)
 		if rpc.Rejected(err, protocol.TopicNotExist) {
-			return false, nil
+			return SendRoute{}, nil
 		}
-		return err == nil && slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
+		if err != nil {
+			return SendRoute{}, err
+		}
+		if route.OrderTopicConf != nil { // it may name a Broker that has just registered
+			l.remote.checkBrokers(ctx, route)
+		}
+		return SendRoute{OrderConf: route.OrderTopicConf, Drained: slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
 			return q.BrokerName == local.Broker && q.Perm&protocol.PermWrite == 0
-		}), err
+		})}, nil
 	})
-	return drained || !local.isWritable()
+	found.Drained = found.Drained || !local.isWritable()
+	return found
 }
 
 // OtherReadableBrokers returns the sorted names of the other Brokers from which a topic can be consumed. It sends no query

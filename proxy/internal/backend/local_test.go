@@ -133,9 +133,9 @@ func TestSendsToADrainedBrokerGoToOthers(t *testing.T) {
 	srv := rmqtest.Start(t)
 	srv.CreateTopic("orders", 2)
 	l := newLocal(t, fakeBroker{name: "broker-b", master: true}, srv.NamesrvAddr())
-	require.False(t, l.IsDrained(t.Context(), Part{"broker-b", protocol.NewTopicConfig("orders", 1, 1, protocol.PermWrite)}))
-	readOnly := Part{"broker-b", protocol.NewTopicConfig("orders", 1, 1, protocol.PermRead)}
-	require.True(t, l.IsDrained(t.Context(), readOnly))
+	require.False(t, l.SendRoute(t.Context(), Part{Broker: "broker-b", TopicConfig: protocol.NewTopicConfig("orders", 1, 1, protocol.PermWrite)}).Drained)
+	readOnly := Part{Broker: "broker-b", TopicConfig: protocol.NewTopicConfig("orders", 1, 1, protocol.PermRead)}
+	require.True(t, l.SendRoute(t.Context(), readOnly).Drained)
 	targets, err := l.DrainTargets(t.Context(), readOnly)
 	require.NoError(t, err)
 	remote, found := l.RemotePart(t.Context(), "orders", "broker-a")

@@ -26,6 +26,7 @@ import (
 type Part struct {
 	Broker string
 	*protocol.TopicConfig
+	OrderConf *string // the orderTopicConf of the topic's route, if the part comes from a route
 }
 
 func (p Part) isWritable() bool { return p.Perm&protocol.PermWrite != 0 && p.WriteQueueNums > 0 }
@@ -169,7 +170,7 @@ func (cl *Cluster) Parts(ctx context.Context, topic string) ([]Part, error) {
 		cl.checkBrokers(ctx, route)
 		parts := make([]Part, len(route.QueueDatas))
 		for i, q := range route.QueueDatas {
-			parts[i] = Part{q.BrokerName, &protocol.TopicConfig{
+			parts[i] = Part{Broker: q.BrokerName, OrderConf: route.OrderTopicConf, TopicConfig: &protocol.TopicConfig{
 				TopicName: topic, Attributes: attributes, Perm: q.Perm, ReadQueueNums: q.ReadQueueNums, WriteQueueNums: q.WriteQueueNums,
 			}}
 		}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"rocketd/internal/model/publish"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -66,7 +67,19 @@ func (s *Server) chooseBroker(ctx context.Context, h *protocol.SendHeader) (stri
 	if route == nil || len(route.QueueDatas) == 0 {
 		return "", noRoute(h.Topic)
 	}
+	ordered, err := publish.OrderedQueues(route.OrderTopicConf)
+	if err != nil {
+		return "", protocol.Errorf(protocol.SystemError, "topic %.255s: %v", h.Topic, err)
+	}
 	var names []string
+	for _, q := range ordered {
+		if h.QueueID < q.WriteQueueNums {
+			names = append(names, q.BrokerName)
+		}
+	}
+	if len(names) > 0 {
+		return names[choice%uint32(len(names))], nil
+	}
 	for _, q := range route.QueueDatas {
 		hasMaster := func(b protocol.BrokerData) bool { return b.BrokerName == q.BrokerName && b.BrokerAddrs[0] != "" }
 		if q.Perm&protocol.PermWrite != 0 && h.QueueID < q.WriteQueueNums && slices.ContainsFunc(route.BrokerDatas, hasMaster) {
