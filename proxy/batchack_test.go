@@ -21,7 +21,7 @@ func TestBatchAcknowledgement(t *testing.T) {
 			srv := startServers(t, rmqtest.StoppedClock())
 			srv.CreateTopic("orders", 2)
 			if oneByOne {
-				srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.BatchAckMessage), Reject: int(protocol.RequestCodeNotSupported)})
+				srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.BatchAckMessage), Refuse: int(protocol.RequestCodeNotSupported)})
 			}
 			r := dial(t, serveLocal(t, srv), "many")
 			for range 10 {

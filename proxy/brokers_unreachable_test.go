@@ -84,7 +84,7 @@ func TestFailedMetadataQueryDoesNotFallBackToDefaults(t *testing.T) {
 	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
 	makeOrderedGroup(t, srv, "billing")
-	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetSubscriptionGroupConfig), Reject: int(protocol.SystemBusy)})
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetSubscriptionGroupConfig), Refuse: int(protocol.SystemBusy)})
 	r := dial(t, serveCluster(t, srv), "consumer")
 	r.send("orders", "a book")
 	resp, err := r.poll(r.ctx(), "orders", "billing").Recv()
@@ -93,7 +93,7 @@ func TestFailedMetadataQueryDoesNotFallBackToDefaults(t *testing.T) {
 	require.Zero(t, srv.InFlight("billing"))
 
 	srv.CreateTopic("payments", 1) // without its attributes, clients would reject all message types but NORMAL
-	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetTopicConfig), Reject: int(protocol.SystemBusy)})
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetTopicConfig), Refuse: int(protocol.SystemBusy)})
 	require.False(t, r.findsRoute("payments"))
 }
 

@@ -68,7 +68,7 @@ func TestMessagesOfTerminatedConsumerAreRedelivered(t *testing.T) {
 		}
 		defer r.listen("orders", "billing")()
 		require.Len(t, r.receive("orders", "billing"), messages)
-		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ChangeMessageInvisibleTime), Times: 1, Reject: int(protocol.SystemBusy)})
+		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ChangeMessageInvisibleTime), Times: 1, Refuse: int(protocol.SystemBusy)})
 		resp, err := r.NotifyClientTermination(r.ctx(), &v2.NotifyClientTerminationRequest{Group: resource("billing")})
 		require.NoError(t, err)
 		require.Equal(t, v2.Code_OK, resp.Status.Code, resp.Status.Message)

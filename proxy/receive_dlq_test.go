@@ -48,7 +48,7 @@ func TestGoClientLearnsThatItsDeadLetterWasRejected(t *testing.T) {
 	r.send("orders", "a book")
 	got := r.take("orders", "billing")
 	require.Len(t, got, 1)
-	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ConsumerSendMsgBack), Reject: int(protocol.NoPermission)})
+	srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ConsumerSendMsgBack), Refuse: int(protocol.NoPermission)})
 	resp, err := r.ForwardMessageToDeadLetterQueue(r.ctx(), &v2.ForwardMessageToDeadLetterQueueRequest{
 		Topic: resource("orders"), Group: resource("billing"), ReceiptHandle: got[0].GetSystemProperties().GetReceiptHandle(),
 	})
@@ -66,7 +66,7 @@ func TestAFailedLookupDoesNotInvalidateTheReceiptOfADeadLetter(t *testing.T) {
 	got := r.take("orders", "billing")
 	require.Len(t, got, 1)
 	for _, code := range []int32{protocol.SystemBusy, protocol.SystemError} {
-		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ViewMessageByID), Reject: int(code), Times: 1})
+		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.ViewMessageByID), Refuse: int(code), Times: 1})
 	}
 	for _, want := range []v2.Code{v2.Code_TOO_MANY_REQUESTS, v2.Code_INTERNAL_SERVER_ERROR, v2.Code_OK} {
 		resp, err := r.ForwardMessageToDeadLetterQueue(r.ctx(), &v2.ForwardMessageToDeadLetterQueueRequest{

@@ -212,7 +212,7 @@ func TestNoMessageOvertakesRejectedMessage(t *testing.T) {
 	t.Parallel()
 	srv := startServers(t)
 	srv.CreateTopic("orders", 1)
-	srv.Inject(rmqtest.Fault{On: rmqtest.Sends, Times: 1, Reject: int(protocol.SystemBusy)})
+	srv.Inject(rmqtest.Fault{On: rmqtest.Sends, Times: 1, Refuse: int(protocol.SystemBusy)})
 	r := dial(t, serveLocal(t, srv), "producer")
 	resp, err := r.SendMessage(r.ctx(), inOrder("orders", "ga", "first", "second"))
 	require.NoError(t, err)

@@ -73,7 +73,7 @@ func TestRejectedAcknowledgementCanBeRetried(t *testing.T) {
 		require.Len(t, got, 1)
 		brokers.renew(srv)
 		brokers.renew(srv)
-		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.AckMessage), Times: 1, Reject: int(protocol.SystemBusy)})
+		srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.AckMessage), Times: 1, Refuse: int(protocol.SystemBusy)})
 		rejected, err := r.AckMessage(r.ctx(), &v2.AckMessageRequest{Topic: resource("orders"), Group: resource("billing"),
 			Entries: []*v2.AckMessageEntry{{ReceiptHandle: got[0].SystemProperties.GetReceiptHandle()}}})
 		require.NoError(t, err)
