@@ -44,7 +44,7 @@ func image(t *testing.T) (lines []string) {
 			lines = append(lines, "environment "+found[1])
 		}
 	}
-	for _, dir := range []string{"cmd", "admin", "broker", "namesrv", "remoting"} {
+	for _, dir := range []string{"cmd", "tools", "broker", "namesrv", "remoting"} {
 		require.NoError(t, filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
