@@ -4,6 +4,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -126,9 +127,7 @@ func TestTopicListIsPaged(t *testing.T) {
 	for len(joined) < 15 {
 		part, _ := read(fmt.Sprintf("topicSeq=%d maxTopicNum=4 dataVersion=%s", len(joined), version))
 		require.NotEmpty(t, part.TopicConfigTable)
-		for name, cfg := range part.TopicConfigTable {
-			joined[name] = cfg
-		}
+		maps.Copy(joined, part.TopicConfigTable)
 	}
 	require.Equal(t, all.TopicConfigTable, joined)
 	b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("A", ""), "")

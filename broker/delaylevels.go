@@ -42,8 +42,8 @@ func (d *delayLevels) runAsMaster(ctx context.Context) error {
 
 func (d *delayLevels) feature() replication.Feature {
 	return replication.Feature{
-		Name:    "delay",
-		Service: replication.Service{Master: d.runAsMaster, Acting: d.service.Run, StopEarly: true},
+		Name:   "delay",
+		Master: d.runAsMaster, Acting: d.service.Run, StopEarly: true,
 		Progress: &replication.Progress{
 			File:    delaysFile,
 			Request: func() *protocol.Command { return protocol.NewRequest[protocol.Empty](protocol.GetAllDelayOffset, nil) },

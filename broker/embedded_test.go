@@ -24,7 +24,7 @@ type translator struct {
 }
 
 func newTranslator(b *Broker) *translator {
-	return &translator{fakePeer: fakePeer{id: remoting.NewPeerID()}, b: b}
+	return &translator{id: remoting.NewPeerID(), b: b}
 }
 
 func (*translator) Protocol() string { return "telex" }

@@ -60,8 +60,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	features := replication.Features{
 		b.levels.feature(), b.popFeature(), b.orderedPopFeature(), b.transactionFeature(),
 		{Name: "start offsets", Recover: b.positions.RecoverStarts, Lead: b.positions.RecoverStarts}, // after pops, which recover later offsets
-		{Name: "scale-out", Service: replication.Service{Master: b.positions.RunScaleOutRetries}},
-		{Name: "lite deliveries", Service: replication.Service{Master: b.lite.RunExpiry},
+		{Name: "scale-out", Master: b.positions.RunScaleOutRetries},
+		{Name: "lite deliveries", Master: b.lite.RunExpiry,
 			Leases: &replication.Leases{Snapshot: b.lite.Snapshot, Apply: b.lite.Apply}, Forget: byScan(b.lite.ForgetIf), Lead: b.lite.Reset},
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
 		{Name: "subscriptions", Recover: b.subscriptions.TakeOver,
@@ -73,8 +73,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 			State: &replication.State{InUse: b.archive.InUse, Serve: b.archive.Serve, Follow: b.archive.Follow, FollowConfig: b.followArchiveTimes,
 				LacksData: b.archive.AwaitsObjects, CheckInSync: b.archive.CheckInSync}},
 		{Name: "deduplication", Recover: b.dedup.Fill},
-		{Name: "light queues", Service: replication.Service{Master: sweeper.run}},
-		{Name: "offset expiry", Service: replication.Service{Master: expiry.run}},
+		{Name: "light queues", Master: sweeper.run},
+		{Name: "offset expiry", Master: expiry.run},
 		{Name: "accounting", Forget: b.accounting.Forget},
 	}
 	if b.timer != nil {
@@ -87,7 +87,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	if err != nil {
 		return err
 	} else if imports != nil {
-		features = append(features, replication.Feature{Name: "RocksDB import", Service: replication.Service{Master: imports.Run}})
+		features = append(features, replication.Feature{Name: "RocksDB import", Master: imports.Run})
 	}
 	b.replication.SetFeatures(features)
 	return nil
@@ -99,7 +99,7 @@ func timerFeature(timer *delay.Timer, master *atomic.Pointer[delay.Delivered]) r
 	return replication.Feature{
 		Name:    "timer",
 		Cancels: func(a store.Arrival) bool { return a.TagsCode == recallTagsCode && a.Topic == message.TimerTopic },
-		Service: replication.Service{Master: timer.Run, Acting: timer.Run, Following: timer.Run, StopEarly: true},
+		Master:  timer.Run, Acting: timer.Run, Following: timer.Run, StopEarly: true,
 		Progress: &replication.Progress{
 			File: timerCheckFile, Request: timerCheckPointRequest, Optional: true,
 			Follow: func(checkpoint []byte) error {
@@ -168,10 +168,10 @@ func (b *Broker) restoreFeature(cfg *Config) replication.Feature {
 // transactionFeature has its progress in the consumer offsets.
 func (b *Broker) transactionFeature() replication.Feature {
 	return replication.Feature{
-		Name: "transactions",
-		Service: replication.Service{Master: b.transactions.Run, Stop: b.transactions.Stop, Acting: func(ctx context.Context) error {
+		Name:   "transactions",
+		Master: b.transactions.Run, Stop: b.transactions.Stop, Acting: func(ctx context.Context) error {
 			return b.newTransactions().HandOver(ctx, b.cluster.ForwardHalf)
-		}},
+		},
 		Recover:        b.transactions.Recover,
 		QueueRestarted: b.rewindReaders(0, message.HalfTopic, message.OpHalfTopic),
 	}

@@ -62,7 +62,7 @@ func defaultDiscoverySettings() DiscoverySettings {
 
 // CheckNameServers validates a value of namesrvAddr, with the same rules and error text as Java.
 func CheckNameServers(list string) error {
-	for _, addr := range strings.Split(strings.TrimRight(list, ";"), ";") {
+	for addr := range strings.SplitSeq(strings.TrimRight(list, ";"), ";") {
 		if addr == "" && list == "" {
 			return nil
 		}
@@ -95,7 +95,7 @@ func (c *DiscoverySettings) discovery() registrar.Discovery {
 func (c *Config) registrarSettings() *registrar.Settings {
 	return &registrar.Settings{
 		Cluster: c.BrokerClusterName, Name: c.BrokerName, ID: c.BrokerID, Permission: c.BrokerPermission, HAAddr: c.haAddr(),
-		Addresses: registrar.Addresses{Addr: c.AdvertisedAddr(), IP: c.BrokerIP1, BrokerAddr: c.BrokerAddr, Port: c.ListenPort},
+		Addr: c.AdvertisedAddr(), IP: c.BrokerIP1, BrokerAddr: c.BrokerAddr, Port: c.ListenPort,
 		Discovery: c.discovery(),
 		Period:    time.Duration(min(max(c.RegisterNameServerPeriod, 10_000), 60_000)) * time.Millisecond,
 		Timeout:   time.Duration(c.RegisterBrokerTimeoutMills) * time.Millisecond,

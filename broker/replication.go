@@ -88,23 +88,19 @@ func (c *Config) replicationConfig() replication.Config {
 
 func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *innerlink.Links) *replication.Manager {
 	return replication.New(cfg.replicationConfig(), replication.Deps{
-		Metadata: replication.Metadata{
-			Topics: b.topics, Mappings: b.static, Groups: b.groups, Modes: b.modes, Accounts: b.auth.Accounts, Offsets: b.offsets,
-			Manifest: replication.NewManifest(b.tableFile("tableManifest.json"), progressFiles...),
+		Topics: b.topics, Mappings: b.static, Groups: b.groups, Modes: b.modes, Accounts: b.auth.Accounts, Offsets: b.offsets,
+		Manifest: replication.NewManifest(b.tableFile("tableManifest.json"), progressFiles...),
+		Serving:  b.lifecycle.opened.Load, IsSystemTopic: b.isSystemTopic,
+		Leaving: func() bool { return b.lifecycle.leaving != nil && b.lifecycle.leaving.Load() },
+		WakeConsumers: func(a store.Arrival) {
+			b.parked.Arrive(a)
+			b.lite.Arrive(a.Topic)
 		},
-		Hooks: replication.Hooks{
-			Serving: b.lifecycle.opened.Load, IsSystemTopic: b.isSystemTopic,
-			Leaving: func() bool { return b.lifecycle.leaving != nil && b.lifecycle.leaving.Load() },
-			WakeConsumers: func(a store.Arrival) {
-				b.parked.Arrive(a)
-				b.lite.Arrive(a.Topic)
-			},
-			PauseClients:  b.pauseClients,
-			SaveRepairs:   b.saveRepairs,
-			SaveProgress:  b.saveProgress,
-			Register:      func() { b.registrar.TopicsChanged() },
-			RepairOffsets: b.repairOffsets,
-		},
+		PauseClients:  b.pauseClients,
+		SaveRepairs:   b.saveRepairs,
+		SaveProgress:  b.saveProgress,
+		Register:      func() { b.registrar.TopicsChanged() },
+		RepairOffsets: b.repairOffsets,
 		Settings: func() replication.Settings {
 			cfg := b.cfg.Load()
 			return replication.Settings{

@@ -57,7 +57,7 @@ func mustParse(t *testing.T, text string) []Property {
 func TestParsePropertiesLikeJava(t *testing.T) {
 	recorded, err := os.ReadFile("testdata/properties.txt")
 	require.NoError(t, err)
-	for _, line := range strings.Split(strings.TrimSpace(string(recorded)), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(string(recorded)), "\n") {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}

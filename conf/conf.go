@@ -131,8 +131,7 @@ func read(path string, targets []any) (*file, error) {
 	f.viper = viper.NewWithOptions(viper.KeyDelimiter(noDelimiter), viper.WithCodecRegistry(codecs))
 	f.viper.SetConfigType("properties")
 	if err := f.viper.ReadConfig(bytes.NewReader(text)); err != nil {
-		var parse viper.ConfigParseError
-		if errors.As(err, &parse) {
+		if parse, ok := errors.AsType[viper.ConfigParseError](err); ok {
 			err = fmt.Errorf("%s: %w", path, parse.Unwrap())
 		}
 		return nil, err

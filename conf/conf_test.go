@@ -160,7 +160,7 @@ func TestValuesAsPeopleWriteThem(t *testing.T) {
 		cfg := struct {
 			brokerConfig
 			storeConfigOnly
-		}{brokerConfig: brokerConfig{Password: 7}, storeConfigOnly: storeConfigOnly{PoolSize: 16}}
+		}{Password: 7, PoolSize: 16}
 		path := mustWrite(t, "# 1\n"+line+"\n")
 		report, err := Load(path, &cfg)
 		require.NoError(t, err, line)

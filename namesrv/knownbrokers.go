@@ -123,10 +123,9 @@ func (r *knownBrokers) join(reg *registration) {
 			rejoined, nonEmptyMs = true, previous.nonEmptyBefore(reg.nowMs)
 		}
 	}
-	r.members[key] = &knownBroker{sinceMs: reg.nowMs, replicaID: reg.replicaID, Member: diagnostics.Member{
+	r.members[key] = &knownBroker{sinceMs: reg.nowMs, replicaID: reg.replicaID,
 		Cluster: reg.cluster, Name: reg.name, ID: reg.id, Addr: reg.addr, State: diagnostics.Registered, JoinedMs: reg.nowMs, Rejoined: rejoined,
-		FormerNonEmptyMs: nonEmptyMs,
-	}}
+		FormerNonEmptyMs: nonEmptyMs}
 	r.markChanged()
 }
 

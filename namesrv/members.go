@@ -37,9 +37,8 @@ func (r *registry) queueMinIDChange(name string, before int64, offlineAddr, haAd
 		return
 	}
 	lowest := g.minID()
-	change := minIDChange{MinBrokerIDHeader: protocol.MinBrokerIDHeader{
-		MinBrokerID: lowest, BrokerName: name, MinBrokerAddr: g.members[lowest].addr, OfflineAddr: offlineAddr, HAServerAddr: haAddr,
-	}}
+	change := minIDChange{
+		MinBrokerID: lowest, BrokerName: name, MinBrokerAddr: g.members[lowest].addr, OfflineAddr: offlineAddr, HAServerAddr: haAddr}
 	for _, id := range slices.Sorted(maps.Keys(g.members)) {
 		if id != lowest || offlineAddr != "" { // a Broker that has just registered with the lowest id needs no notification
 			change.to = append(change.to, g.members[id].addr)

@@ -32,7 +32,7 @@ type fakeState struct {
 
 // OpenFakeDB returns an empty database for the examples.
 func OpenFakeDB() *sql.DB {
-	return sql.OpenDB(&fakeDB{fakeState: fakeState{doneAt: map[[2]string]int64{}}})
+	return sql.OpenDB(&fakeDB{doneAt: map[[2]string]int64{}})
 }
 
 func openFake(t *testing.T, fake *fakeDB) *Table {

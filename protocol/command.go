@@ -9,6 +9,7 @@ package protocol
 import (
 	"rocketd/compat"
 	"rocketd/compat/fastjson"
+	"slices"
 )
 
 // Language is the sender's programming language. Unknown values are kept, never rejected.
@@ -116,9 +117,9 @@ func (c *Command) IsOneway() bool { return c.Flag&FlagOneway != 0 }
 
 // Field returns the value of an extension field.
 func (c *Command) Field(key string) (string, bool) {
-	for i := len(c.Fields) - 1; i >= 0; i-- {
-		if c.Fields[i].Key == key {
-			return c.Fields[i].Value, true
+	for _, v := range slices.Backward(c.Fields) {
+		if v.Key == key {
+			return v.Value, true
 		}
 	}
 	return "", false

@@ -202,7 +202,7 @@ func TestAppendRejectsInvalidCommands(t *testing.T) {
 // The escapes are those that fastjson2 2.0.59 writes for every character of the Basic Multilingual Plane.
 func TestAppendJSONString(t *testing.T) {
 	short := map[rune]string{'\b': `\b`, '\t': `\t`, '\n': `\n`, '\f': `\f`, '\r': `\r`, '"': `\"`, '\\': `\\`}
-	for r := rune(0); r < 0x10000; r++ {
+	for r := range rune(0x10000) {
 		if r >= 0xD800 && r < 0xE000 {
 			continue
 		}
@@ -299,7 +299,7 @@ func sendFrames(tb testing.TB) map[string][]byte {
 	maxTimes := int32(16)
 	h := &SendHeader{ProducerGroup: "please_rename_unique_group_name", Topic: "TopicTest", DefaultTopic: "TBW102",
 		DefaultTopicQueueNums: 4, QueueID: 3, BornTimestampMs: 1795405182183, Properties: props, MaxReconsumeTimes: &maxTimes,
-		RPC: RPC{BrokerName: "broker-a"}}
+		BrokerName: "broker-a"}
 	for _, form := range []SerializeType{SerializeJSON, SerializeBinary} {
 		for code, variant := range map[int32]string{SendMessage: "rmq", SendMessageV2: "v2"} {
 			c := &Command{Code: code, Version: 513, Opaque: 4711, Serialize: form, Body: []byte("Hello RocketMQ 0")}

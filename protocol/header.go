@@ -103,8 +103,8 @@ func (c *Codec[T]) Fields() []HeaderField {
 }
 
 func compilePlan(plan []planEntry, t reflect.Type, variant string, base uintptr) []planEntry {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
+		f := f
 		if f.Anonymous && f.Type.Kind() == reflect.Struct {
 			plan = compilePlan(plan, f.Type, variant, base+f.Offset)
 			continue

@@ -37,8 +37,8 @@ func TestCodecDecode(t *testing.T) {
 	}{
 		{"nothing", nil, codecSample{}},
 		{"all", []Field{{"s", "a"}, {"opt", "o"}, {"i", "5"}, {"l", "-6"}, {"pi", "-7"}, {"pl", "1099511627776"}, {"pb", "true"}, {"name", "n"}, {"b", "TRUE"}},
-			codecSample{S: "a", Opt: "o", I: 5, L: -6, PI: &i, PL: &l, PB: &yes, codecInner: codecInner{Name: &name, B: true}}},
-		{"backwards", []Field{{"b", "true"}, {"pi", "-7"}, {"i", "5"}, {"s", "a"}}, codecSample{S: "a", I: 5, PI: &i, codecInner: codecInner{B: true}}},
+			codecSample{S: "a", Opt: "o", I: 5, L: -6, PI: &i, PL: &l, PB: &yes, Name: &name, B: true}},
+		{"backwards", []Field{{"b", "true"}, {"pi", "-7"}, {"i", "5"}, {"s", "a"}}, codecSample{S: "a", I: 5, PI: &i, B: true}},
 		{"unknown", []Field{{"zz", "1"}, {"", "2"}, {"Skip", "3"}, {"x", "4"}}, codecSample{}},
 		{"last wins", []Field{{"i", "1"}, {"i", "2"}}, codecSample{I: 2}},
 		{"odd booleans", []Field{{"pb", "yes"}, {"b", "1"}}, codecSample{PB: &no}},
@@ -80,7 +80,7 @@ func TestCodecAppend(t *testing.T) {
 	require.Equal(t, []Field{{"s", ""}, {"i", "0"}}, codec.Append(nil, &codecSample{}))
 	zero, off, empty := int32(0), false, ""
 	require.Equal(t, []Field{{"s", "a"}, {"opt", "o"}, {"i", "-1"}, {"l", "5"}, {"pi", "0"}, {"pb", "false"}, {"name", ""}, {"b", "true"}},
-		codec.Append(nil, &codecSample{S: "a", Opt: "o", I: -1, L: 5, PI: &zero, PB: &off, codecInner: codecInner{Name: &empty, B: true}}))
+		codec.Append(nil, &codecSample{S: "a", Opt: "o", I: -1, L: 5, PI: &zero, PB: &off, Name: &empty, B: true}))
 	require.Equal(t, []Field{{"x", "a"}}, CodecOf[codecSample]("v2").Append(nil, &codecSample{S: "a"}))
 	require.Same(t, codec, CodecOf[codecSample]("rmq"))
 }

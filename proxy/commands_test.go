@@ -34,7 +34,7 @@ func TestCommandWithoutResponseTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewFakeClock()
 		stream := &silentStream{sent: make(chan struct{}, 1)}
-		c := &client{server: &Server{Deps: Deps{Clock: clock}}, out: newOutbox(stream, unlimitedBacklog{})}
+		c := &client{server: &Server{Clock: clock}, out: newOutbox(stream, unlimitedBacklog{})}
 		failed := make(chan error, 1)
 		go func() {
 			_, err := c.Call(context.Background(), protocol.NewRequest(protocol.GetConsumerRunningInfo, &protocol.ConsumerRunningInfoHeader{JstackEnable: true}))

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"rocketd/internal/model/publish"
@@ -47,7 +46,7 @@ func toGRPCMessage(who *caller, m *message.Message, topic string) (*v2.Message, 
 		BodyDigest:    &v2.Digest{Type: v2.DigestType_MD5, Checksum: checksum(body)},
 		BornTimestamp: timeOf(m.BornTimestampMs), BornHost: cmp.Or(all[message.PropBornHost], m.BornHost.Addr().String()),
 		StoreTimestamp: timeOf(m.StoreTimestampMs), StoreHost: m.StoreHost.String(),
-		QueueId: m.QueueID, QueueOffset: &m.QueueOffset, DeliveryAttempt: proto.Int32(m.ReconsumeTimes + 1),
+		QueueId: m.QueueID, QueueOffset: &m.QueueOffset, DeliveryAttempt: new(m.ReconsumeTimes + 1),
 		Tag: optional(all, message.PropTags), MessageGroup: optional(all, message.PropShardingKey),
 		LiteTopic: optional(all, message.PropLiteTopic), TraceContext: optional(all, message.PropTraceContext),
 	}
@@ -58,7 +57,7 @@ func toGRPCMessage(who *caller, m *message.Message, topic string) (*v2.Message, 
 		system.DeliveryTimestamp = timeOf(ms)
 	}
 	if priority, ok := optionalInt(all[message.PropPriority], 32); ok && priority >= 0 {
-		system.Priority = proto.Int32(int32(priority))
+		system.Priority = new(int32(priority))
 	}
 	if from, id := all[message.PropDLQOriginTopic], all[message.PropDLQOriginMessageID]; from != "" && id != "" {
 		system.DeadLetterQueue = &v2.DeadLetterQueue{Topic: from, MessageId: id}

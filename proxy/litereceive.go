@@ -122,10 +122,9 @@ func (r *receiveCall) decodeLitePop(resp *protocol.Command) (found []delivery, _
 		}
 		d.ReconsumeTimes, counts = lite.NextCount(counts)
 		d.QueueOffset, d.large = offset, len(d.Body) >= safeBodySize
-		d.receipt = receipt{PopReceipt: protocol.PopReceipt{
+		d.receipt = receipt{
 			PopTimeMs: h.PopTimeMs, InvisibleMs: h.InvisibleMs, ReviveQueue: h.ReviveQueue, Retry: protocol.PopFromTopic,
-			BrokerName: r.broker, Offset: offset,
-		}, logOffset: d.PhyOffset, liteTopic: strings.Clone(name)}
+			BrokerName: r.broker, Offset: offset, logOffset: d.PhyOffset, liteTopic: strings.Clone(name)}
 		found = append(found, d)
 	}
 	return found, nil

@@ -17,7 +17,7 @@ import (
 )
 
 func TestSystemPropertiesOverrideUserProperties(t *testing.T) {
-	s := &Server{cfg: new(DefaultConfig()), Deps: Deps{Clock: clockwork.NewRealClock()}}
+	s := &Server{cfg: new(DefaultConfig()), Clock: clockwork.NewRealClock()}
 	who := &caller{conn: &transport.Conn{Remote: "10.0.0.1:5000"}}
 	m := &v2.Message{
 		UserProperties:   map[string]string{"color": "red", message.PropShardingKey: "user's"},

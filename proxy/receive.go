@@ -389,10 +389,9 @@ func (r *receiveCall) decodePop(resp *protocol.Command) ([]delivery, error) {
 		from := r.poppedFrom(d.Topic)
 		d.large = len(d.Body) >= safeBodySize
 		queue := from + " " + strconv.Itoa(int(d.QueueID))
-		d.receipt = receipt{PopReceipt: protocol.PopReceipt{
+		d.receipt = receipt{
 			StartOffset: starts[queue], PopTimeMs: h.PopTimeMs, InvisibleMs: h.InvisibleMs, ReviveQueue: h.ReviveQueue,
-			Retry: from, BrokerName: r.broker, QueueID: d.QueueID, Offset: d.QueueOffset,
-		}, logOffset: d.PhyOffset}
+			Retry: from, BrokerName: r.broker, QueueID: d.QueueID, Offset: d.QueueOffset, logOffset: d.PhyOffset}
 		// A retried message has its receipt in the POP_CK property. Ignore a POP_CK of another pop, which a producer's
 		// batch can carry.
 		if text, ok := d.Property(message.PropPopCK); ok {

@@ -203,8 +203,7 @@ func (m *Mux) serve(ctx context.Context, c *Call) bool {
 
 // codeOf maps an error to the response code and remark, and logs internal errors.
 func (m *Mux) codeOf(c *Call, err error) *protocol.Error {
-	var e *protocol.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*protocol.Error](err); ok {
 		if len(e.Remark) > maxRejectionRemark {
 			return &protocol.Error{Code: e.Code, Remark: clip(e.Remark, maxRejectionRemark)}
 		}

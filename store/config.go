@@ -337,7 +337,7 @@ func (c *Config) Validate() error {
 // deleteHours parses deleteWhen. An impossible hour such as 25 is valid: operators use it to disable deletion by age.
 func (c *Config) deleteHours() ([]int, error) {
 	var hours []int
-	for _, text := range strings.Split(c.DeleteWhen, ";") {
+	for text := range strings.SplitSeq(c.DeleteWhen, ";") {
 		if text = strings.TrimSpace(text); text == "" && strings.Contains(c.DeleteWhen, ";") {
 			continue
 		}

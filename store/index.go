@@ -197,8 +197,8 @@ func (x *keyIndex) recoverAfterKill(from int64) error {
 func (x *keyIndex) repair(limit int64, crashed bool) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for i := len(x.files) - 1; i >= 0; i-- {
-		f := x.files[i]
+	for i, f := range slices.Backward(x.files) {
+
 		if f.h.endPhy < limit && (f.full() || !crashed) {
 			break // this file is complete, and was fsynced before the next one was created
 		}

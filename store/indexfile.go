@@ -319,7 +319,7 @@ func (f *indexFile) rebuild(limit int64, durably bool) error {
 		if _, err := f.file.ReadAt(buf[:n*indexEntryBytes], at); err != nil {
 			return err
 		}
-		for i := int64(0); i < n; i++ {
+		for i := range n {
 			e := decodeIndexEntry(buf[i*indexEntryBytes:])
 			if e == (indexEntry{}) || e.hash < 0 || e.seconds < 0 || e.phyOffset < h.endPhy || e.phyOffset >= limit {
 				done = true

@@ -98,7 +98,7 @@ func openLightSnapshot(b []byte) (*lightSnapshot, error) {
 		binary.BigEndian.Uint32(b[len(lightSnapshotMagic):]) != crc32.Checksum(b[lightSnapshotHead:], castagnoli) {
 		return nil, errLightSnapshot
 	}
-	r := &lightSnapshot{listReader: listReader{b: b[lightSnapshotHead:]}}
+	r := &lightSnapshot{b: b[lightSnapshotHead:]}
 	r.coveredTo, r.tailSum, r.fileSize, r.queues = r.number(), r.number(), r.number(), r.count()
 	if r.bad || r.fileSize <= 0 || r.fileSize%cqEntryBytes != 0 {
 		return nil, errLightSnapshot

@@ -28,7 +28,7 @@ type logPaths struct {
 
 func splitPaths(text string) []string {
 	var dirs []string
-	for _, dir := range strings.Split(text, pathSeparator) {
+	for dir := range strings.SplitSeq(text, pathSeparator) {
 		if dir = strings.TrimSpace(dir); dir != "" {
 			dirs = append(dirs, path.Clean(dir))
 		}

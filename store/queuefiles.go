@@ -311,8 +311,8 @@ func (f *queueFiles) bounds() (first, end int64, last cqEntry, err error) {
 	if len(list) == 0 {
 		return 0, 0, cqEntry{}, nil
 	}
-	for i := len(list) - 1; i >= 0; i-- {
-		base := list[i].base / cqEntryBytes
+	for i, l := range slices.Backward(list) {
+		base := l.base / cqEntryBytes
 		var n int
 		if n, last, err = f.written(base); err != nil {
 			return 0, 0, cqEntry{}, err
@@ -404,8 +404,8 @@ func (f *queueFiles) clear() error {
 	}
 	list := *f.list.Load()
 	f.list.Store(&[]*queueFile{})
-	for i := len(list) - 1; i >= 0; i-- {
-		if err := errors.Join(list[i].close(), f.fs.Remove(f.nameOf(list[i].base))); err != nil {
+	for _, l := range slices.Backward(list) {
+		if err := errors.Join(l.close(), f.fs.Remove(f.nameOf(l.base))); err != nil {
 			return err
 		}
 	}

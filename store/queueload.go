@@ -38,9 +38,8 @@ func (t *queueTable) differs(l *queueList) (*listMismatch, error) {
 	if !l.valid() {
 		return &listMismatch{what: "the queue list has impossible values"}, nil
 	}
-	var mismatch *listMismatch
 	err := parallelFor(len(l.queues), func(i int) error { return t.checkListed(&l.queues[i], l.fileSize) })
-	if errors.As(err, &mismatch) {
+	if mismatch, ok := errors.AsType[*listMismatch](err); ok {
 		return mismatch, nil
 	}
 	return nil, err

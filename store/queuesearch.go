@@ -5,6 +5,8 @@
 
 package store
 
+import "slices"
+
 // search returns the first offset in [from, to) whose entry is not blank and satisfies after, or to if there is none.
 // after must be monotonic: false, then true. An unreadable entry counts as true.
 func (q *queue) search(from, to int64, after func(u cqEntry) bool) int64 {
@@ -50,9 +52,9 @@ func (q *queue) lastFilled(from, at int64) (offset int64, u cqEntry, ok bool) {
 			}
 			got += n
 		}
-		for i := len(block) - 1; i >= 0; i-- {
-			if !block[i].isBlank() {
-				return begin + int64(i), block[i], true
+		for i, b := range slices.Backward(block) {
+			if !b.isBlank() {
+				return begin + int64(i), b, true
 			}
 		}
 	}

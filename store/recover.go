@@ -337,9 +337,9 @@ func (r *recovery) start(segs []*segment) int64 {
 				return r.newest.phyOffset - int64(r.s.log.frame)
 			}
 		}
-		for i := len(segs) - 1; i >= 0; i-- {
-			if segs[i].base <= r.queued && r.queued > 0 {
-				return segs[i].base
+		for _, seg := range slices.Backward(segs) {
+			if seg.base <= r.queued && r.queued > 0 {
+				return seg.base
 			}
 		}
 		return segs[0].base

@@ -98,7 +98,7 @@ func newNode(t testing.TB, changes ...func(*broker.Config)) *node {
 		change(&c)
 	}
 	network := new(remotingtest.Network)
-	n := &node{client: client{t: t}, cfg: c, disk: vfs.NewMem(), clock: newClock(), stop: func() {}, random: rand.New(rand.NewPCG(1, 1))}
+	n := &node{t: t, cfg: c, disk: vfs.NewMem(), clock: newClock(), stop: func() {}, random: rand.New(rand.NewPCG(1, 1))}
 	n.bucket = &bucket{Objects: archive.NewDirectory(vfs.NewMem(), "/bucket")}
 	n.deps = broker.Deps{Listen: network.Listen, Dial: network.Dial, OpenBucket: func(archive.Bucket) (archive.Objects, error) { return n.bucket, nil }}
 	t.Cleanup(func() { n.stop() })

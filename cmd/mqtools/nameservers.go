@@ -37,7 +37,7 @@ func nameServers(args []string, defaultAddr string) (primitive.NamesrvAddr, erro
 // not reachable over IPv6.
 func resolve(list string, lookup func(host string) ([]string, error)) (primitive.NamesrvAddr, error) {
 	var addrs primitive.NamesrvAddr
-	for _, entry := range strings.Split(list, ";") {
+	for entry := range strings.SplitSeq(list, ";") {
 		entry = strings.TrimSpace(entry)
 		if entry == "" {
 			continue

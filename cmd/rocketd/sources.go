@@ -5,6 +5,7 @@
 package main
 
 import (
+	"maps"
 	"strings"
 
 	"rocketd/internal/base/settings"
@@ -43,9 +44,7 @@ func (s *sources) mark(source string, targets ...any) {
 // markVariables attributes keys to their environment variables, whether or not their values have changed.
 func (s *sources) markVariables(variables map[string]string, targets ...any) {
 	s.mark("", targets...)
-	for key, name := range variables {
-		s.of[key] = name
-	}
+	maps.Copy(s.of, variables)
 }
 
 // format returns the keys of cfg as a properties file, with a comment above each value that is not a default.

@@ -88,7 +88,7 @@ func TestMarshal(t *testing.T) {
 	}{
 		{"nil", nil, `null`},
 		{"bean", bean{I: 1, S: "x"}, `{"b":false,"d":0.0,"f":"SINGLE_TAG","i":1,"l":0,"s":"x","u":0}`},
-		{"embedded, pointer, nested", &bean{base: base{Zone: "z"}, P: &seven, F: 1, Next: &bean{}},
+		{"embedded, pointer, nested", &bean{Zone: "z", P: &seven, F: 1, Next: &bean{}},
 			`{"b":false,"d":0.0,"f":"MULTI_TAG","i":0,"l":0,"next":{"b":false,"d":0.0,"f":"SINGLE_TAG","i":0,"l":0,"s":"","u":0},"p":7,"s":"","u":0,"zone":"z"}`},
 		{"omitzero keeps what is empty", struct {
 			A []int          `json:"a,omitzero"`

@@ -93,7 +93,7 @@ func TestAFailureIsAcceptedOnlyIfJavaDoesNoBetter(t *testing.T) {
 	// "+a" passes the check a, and "-a" fails it.
 	record := func(checks string) *result {
 		r := new(result)
-		for _, check := range strings.Fields(checks) {
+		for check := range strings.FieldsSeq(checks) {
 			r.check(check[1:], check[0] == '+')
 		}
 		return r

@@ -5,6 +5,7 @@ package crash
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand"
 	"os"
 	"path/filepath"
@@ -38,9 +39,7 @@ func TestCrashKill(t *testing.T) {
 func killRounds(t *testing.T, mode string) {
 	began := time.Now()
 	options := target.Options{Broker: map[string]string{"flushDiskType": mode}}
-	for key, value := range small {
-		options.Broker[key] = value
-	}
+	maps.Copy(options.Broker, small)
 	c := target.New(t, target.Binary, options)
 	require.NoError(t, c.CreateTopic(topic, queues))
 	rng := rand.New(rand.NewSource(*seed))

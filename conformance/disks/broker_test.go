@@ -96,7 +96,7 @@ func (b *broker) send(from, to int) int {
 // read returns the numbers of the messages in the queue.
 func (b *broker) read() (numbers []int) {
 	b.t.Helper()
-	for _, number := range strings.Fields(b.do("read")) {
+	for number := range strings.FieldsSeq(b.do("read")) {
 		n, err := strconv.Atoi(number)
 		require.NoError(b.t, err)
 		numbers = append(numbers, n)

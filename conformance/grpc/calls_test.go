@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -107,13 +106,13 @@ var calls = []call{
 		}
 	}), ""},
 	{"send large properties", sending(func(m *v2.Message) { m.UserProperties = map[string]string{"a": strings.Repeat("a", 16384)} }), ""},
-	{"send a blank tag", sending(func(m *v2.Message) { m.SystemProperties.Tag = proto.String(" ") }), ""},
-	{"send two tags", sending(func(m *v2.Message) { m.SystemProperties.Tag = proto.String("a|b") }), ""},
+	{"send a blank tag", sending(func(m *v2.Message) { m.SystemProperties.Tag = new(" ") }), ""},
+	{"send two tags", sending(func(m *v2.Message) { m.SystemProperties.Tag = new("a|b") }), ""},
 	{"send a blank key", sending(func(m *v2.Message) { m.SystemProperties.Keys = []string{" "} }), ""},
 	{"send the wrong message type", sending(func(m *v2.Message) {
-		m.SystemProperties.MessageType, m.SystemProperties.MessageGroup = v2.MessageType_FIFO, proto.String("ga")
+		m.SystemProperties.MessageType, m.SystemProperties.MessageGroup = v2.MessageType_FIFO, new("ga")
 	}), ""},
-	{"send a long message group", sending(func(m *v2.Message) { m.SystemProperties.MessageGroup = proto.String(strings.Repeat("a", 64)) }), ""},
+	{"send a long message group", sending(func(m *v2.Message) { m.SystemProperties.MessageGroup = new(strings.Repeat("a", 64)) }), ""},
 	{"send for the day after tomorrow", sending(func(m *v2.Message) {
 		m.SystemProperties.DeliveryTimestamp = timestamppb.New(time.Now().Add(48 * time.Hour))
 	}), ""},

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"sync"
@@ -75,9 +76,7 @@ func lazyCluster(kind target.Kind) func() (*target.Cluster, error) {
 // options returns the options for a cluster whose Broker serves gRPC.
 func options(broker map[string]string) target.Options {
 	keys := map[string]string{"recallMessageEnable": "true", "transactionCheckInterval": "1000", "transactionTimeOut": "1000"}
-	for key, value := range broker {
-		keys[key] = value
-	}
+	maps.Copy(keys, broker)
 	return target.Options{Broker: keys, Proxy: map[string]any{}, LongLived: true}
 }
 

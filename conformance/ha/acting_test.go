@@ -37,7 +37,7 @@ func newTrio(t *testing.T, master, slave target.Kind) *trio {
 	t.Helper()
 	target.Require(t, slave)
 	names := map[string]string{"supportActingMaster": "true", "scanNotActiveBrokerInterval": "1000"}
-	c := &trio{pair: pair{t: t, Cluster: target.New(t, master, target.Options{Broker: actingKeys, Names: names})}}
+	c := &trio{t: t, Cluster: target.New(t, master, target.Options{Broker: actingKeys, Names: names})}
 	var err error
 	c.slave, err = c.AddSlave(slave, actingKeys)
 	require.NoError(t, err)

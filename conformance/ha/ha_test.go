@@ -6,6 +6,7 @@ package ha
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -133,9 +134,7 @@ func TestReplicas(t *testing.T) {
 func testReplica(t *testing.T, master, slave target.Kind) {
 	target.Require(t, slave)
 	keys := map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1", "slaveTimeout": "30000"}
-	for key, value := range smallFiles {
-		keys[key] = value
-	}
+	maps.Copy(keys, smallFiles)
 	p := &pair{Cluster: target.New(t, master, target.Options{Broker: keys}), t: t}
 	large := string(bytes.Repeat([]byte("x"), 3000))
 	for range 70 { // more than three files

@@ -5,6 +5,7 @@ package javaclient
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"sync"
 	"testing"
 
@@ -110,9 +111,7 @@ func (j *client) newClient(class string, properties fields, args ...any) *object
 		"heartbeatBrokerInterval": 1000, "persistConsumerOffsetInterval": 500, "vipChannelEnabled": false,
 		"mqClientApiTimeout": 30_000, // a cold JVM on a busy machine is slow
 	}
-	for name, value := range properties {
-		all[name] = value
-	}
+	maps.Copy(all, properties)
 	return j.newObject(class, all, args...)
 }
 
@@ -186,9 +185,7 @@ type received struct {
 func (j *client) startProducer(properties fields, args ...any) *object {
 	j.t.Helper()
 	all := fields{"producerGroup": j.unique("producers"), "sendMsgTimeout": 30_000, "retryTimesWhenSendFailed": 0}
-	for name, value := range properties {
-		all[name] = value
-	}
+	maps.Copy(all, properties)
 	return j.newClient(producerClass, all, args...).start()
 }
 
@@ -331,15 +328,11 @@ func (j *client) newConsumer(group, topic string, o options) *consumer {
 	all := fields{
 		"consumerGroup": group, "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "consumeThreadMin": 4, "consumeThreadMax": 4,
 	}
-	for name, value := range o.set {
-		all[name] = value
-	}
+	maps.Copy(all, o.set)
 	inner := j.newClient(pushClass, all, o.args...)
 	c := &consumer{inner, inner.openInbox()}
 	listen := fields{"do": "listen", "on": c.name}
-	for name, value := range o.listener {
-		listen[name] = value
-	}
+	maps.Copy(listen, o.listener)
 	require.NoError(j.t, j.do(listen, nil))
 	switch {
 	case o.sql != "":

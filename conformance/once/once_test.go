@@ -46,7 +46,7 @@ func newClient(t *testing.T) *remoting.Client {
 func order(topic, key, firstAt string) *protocol.Command {
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{
 		ProducerGroup: "shop", Topic: topic, DefaultTopic: message.DefaultTopic, DefaultTopicQueueNums: 1,
-		BornTimestampMs: 1, RPC: protocol.RPC{BrokerName: firstAt},
+		BornTimestampMs: 1, BrokerName: firstAt,
 		Properties: message.EncodeProperties(map[string]string{message.PropUniqKey: key, message.PropTags: "paid", message.PropWait: "true"}),
 	})
 	req.Body = []byte(key)

@@ -163,7 +163,7 @@ func (w *writer) fileOf(id int, name string) []byte {
 func writeControlledArchive(t *testing.T, archive string, kill bool) {
 	in, err := target.Checkout("")
 	require.NoError(t, err)
-	w := &writer{t: t, setup: setup{brokers: 2, extra: map[int]map[string]string{}}, Installation: in, dir: t.TempDir(), homes: t.TempDir(), running: map[int]*target.Process{}}
+	w := &writer{t: t, brokers: 2, extra: map[int]map[string]string{}, Installation: in, dir: t.TempDir(), homes: t.TempDir(), running: map[int]*target.Process{}}
 	defer w.end((*target.Process).Kill)
 	client := remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
 	defer client.Close()

@@ -48,8 +48,7 @@ func Alone(m *testing.M, prepare func() error) int {
 		return m.Run()
 	}
 	err := cmd.Wait()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return max(1, exit.ExitCode())
 	}
 	if err != nil {

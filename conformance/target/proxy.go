@@ -39,9 +39,7 @@ func (c *Cluster) GRPC() string { return c.grpc }
 func (c *Cluster) launchWithProxy(brokerPort int, o Options) error {
 	c.grpc = net.JoinHostPort("127.0.0.1", strconv.Itoa(brokerPort+grpcPort))
 	keys := map[string]any{"rocketMQClusterName": "DefaultCluster", grpcServerPort: brokerPort + grpcPort, "remotingListenPort": brokerPort + grpcPort + 1}
-	for key, value := range o.Proxy {
-		keys[key] = value
-	}
+	maps.Copy(keys, o.Proxy)
 	text, err := json.Marshal(keys)
 	proxy, broker := filepath.Join(c.Home, "rmq-proxy.json"), filepath.Join(c.Home, "broker.conf")
 	if err := errors.Join(err, os.WriteFile(proxy, text, 0o644)); err != nil {

@@ -115,11 +115,9 @@ func (p *pair) close() {
 func (p *pair) call(to server, requests [2]Request, wait time.Duration) (responses [2]Exchange) {
 	var both sync.WaitGroup
 	for i, side := range p.sides[to] {
-		both.Add(1)
-		go func() {
-			defer both.Done()
+		both.Go(func() {
 			responses[i] = side.Call(requests[i], p.form, wait)
-		}()
+		})
 	}
 	both.Wait()
 	return responses

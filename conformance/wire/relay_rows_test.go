@@ -37,7 +37,7 @@ var offsetAdminRows = []*family{
 		allow: []*rule{
 			// Not sent to Java, which would store offsets under an empty group name and from then on fail when it
 			// parses the key.
-			{rows: `^destGroup (missing|empty)$`, Allowance: Allowance{Similarity: Differs}, wantCode: protocol.Success, rocketdOnly: true},
+			{rows: `^destGroup (missing|empty)$`, Similarity: Differs, wantCode: protocol.Success, rocketdOnly: true},
 			{rows: `^without extFields$`, Allowance: Allowance{Differs, "missing-field", ""}, wantCode: protocol.Success},
 			{rows: `^topic (missing|empty)$`, Allowance: Allowance{SameShape, "clone-all", `^ext\.offset$`}},
 		},

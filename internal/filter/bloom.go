@@ -9,6 +9,7 @@ package filter
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/twmb/murmur3"
 )
@@ -71,9 +72,9 @@ func HasBits(bitmap []byte, positions []int32) bool {
 // BitsText formats a bitmap as mqadmin does: last byte first, highest bit first, eight bytes per line.
 func BitsText(bitmap []byte) string {
 	text := make([]byte, 0, len(bitmap)*8+len(bitmap)/8+1)
-	for i := len(bitmap) - 1; i >= 0; i-- {
+	for i, b := range slices.Backward(bitmap) {
 		for bit := 7; bit >= 0; bit-- {
-			text = append(text, '0'+bitmap[i]>>bit&1)
+			text = append(text, '0'+b>>bit&1)
 		}
 		if i%8 == 0 {
 			text = append(text, '\n')

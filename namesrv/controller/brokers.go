@@ -67,8 +67,8 @@ func (s *Server) heartbeat(_ context.Context, c *remoting.Call, h *protocol.Brok
 	timeoutMs := min(max(valueOr(h.HeartbeatTimeoutMs, defaultHeartbeatTimeout.Milliseconds()), 0), maxHeartbeatTimeout.Milliseconds())
 	now := s.clock.Now()
 	beat := session{ // the clones keep the table from retaining the whole header
-		position: position{Known: true, Epoch: epoch, MaxOffset: max(valueOr(h.MaxOffset, 0), 0)},
-		cluster:  strings.Clone(h.ClusterName), addr: strings.Clone(h.BrokerAddr), priority: valueOr(h.ElectionPriority, math.MaxInt32),
+		Known: true, Epoch: epoch, MaxOffset: max(valueOr(h.MaxOffset, 0), 0),
+		cluster: strings.Clone(h.ClusterName), addr: strings.Clone(h.BrokerAddr), priority: valueOr(h.ElectionPriority, math.MaxInt32),
 		peer: c.PeerID(), received: now, expires: now.Add(time.Duration(timeoutMs) * time.Millisecond),
 	}
 	_, beat.rocketd = c.Request().Field(protocol.ExtKnownMasterEpoch)

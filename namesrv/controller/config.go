@@ -86,11 +86,9 @@ type Config struct {
 func DefaultConfig() Config {
 	c := Config{
 		BindAddress: "0.0.0.0", ConfigBlackList: "configBlackList;configStorePath",
-		Settings: Settings{
-			ControllerType: typeDLedger, JRaftGroupID: "jRaft-Controller", JRaftServerID: "localhost:9880",
-			JRaftInitConf: "localhost:9880,localhost:9881,localhost:9882", JRaftRPCAddrs: "localhost:9770,localhost:9771,localhost:9772",
-			NotifyBrokerRoleChanged: true, RecoveryWaitMs: 5000, MaxReplicaGroups: 10_000, MaxBrokers: 50_000, RequestQueueCapacity: 50_000,
-		},
+		ControllerType: typeDLedger, JRaftGroupID: "jRaft-Controller", JRaftServerID: "localhost:9880",
+		JRaftInitConf: "localhost:9880,localhost:9881,localhost:9882", JRaftRPCAddrs: "localhost:9770,localhost:9771,localhost:9772",
+		NotifyBrokerRoleChanged: true, RecoveryWaitMs: 5000, MaxReplicaGroups: 10_000, MaxBrokers: 50_000, RequestQueueCapacity: 50_000,
 		ServerConfig: remoting.DefaultServerConfig(), TLSConfig: certs.DefaultTLSConfig(),
 		InnerConfig: innerlink.DefaultInnerConfig(), ExporterConfig: web.DefaultExporterConfig(),
 	}

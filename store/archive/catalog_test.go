@@ -32,7 +32,7 @@ const (
 // synthetic returns the object of one commit log file.
 func synthetic(file int64, queues int32) (objectName, *index) {
 	r, x := rand.New(rand.NewPCG(uint64(file), 0)), &index{blocks: make([]block, 0, queues)}
-	name := objectName{lastPhy: (file+1)*syntheticFileBytes - 1, lastMs: goldenMs + (file+1)*syntheticFileMs - 1, class: class{hours: 10_000}}
+	name := objectName{lastPhy: (file+1)*syntheticFileBytes - 1, lastMs: goldenMs + (file+1)*syntheticFileMs - 1, hours: 10_000}
 	for id := range queues {
 		x.blocks = append(x.blocks, block{
 			queueKey: queueKey{"Orders", id}, first: file * syntheticMessages, end: (file + 1) * syntheticMessages, records: syntheticMessages,

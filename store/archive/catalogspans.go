@@ -142,8 +142,8 @@ func (q *queueSpans) dropRemoved(removed []*object) {
 	before := q.len()
 	isRemoved := func(s span) bool { return s.object.removed }
 	q.tail = slices.DeleteFunc(q.tail, isRemoved)
-	for n := len(q.pages) - 1; n >= 0; n-- {
-		p := q.pages[n]
+	for n, p := range slices.Backward(q.pages) {
+
 		if i := position(removed, p.first.phy()); i == len(removed) || removed[i].name.lastPhy-p.last.phy() > maxFileBytes {
 			continue
 		}

@@ -77,7 +77,7 @@ func parseName(text string) (n objectName, ok bool) {
 	n = objectName{
 		lastPhy: int64(number(parts[0], 10, 63)), lastMs: int64(number(parts[1], 10, 62)),
 		recordCRC: uint32(number(parts[2], 16, 32)), indexCRC: uint32(number(parts[4], 16, 32)),
-		class: class{hours: int64(number(parts[3][1:], 10, 31)), unconsumed: parts[3][0] == 'u'},
+		hours: int64(number(parts[3][1:], 10, 31)), unconsumed: parts[3][0] == 'u',
 	}
 	return n, n.String() == text
 }

@@ -155,7 +155,7 @@ func TestCatalogIsCompactedAfterManyObjectsHaveExpired(t *testing.T) {
 	var entries []entry
 	for i := range int64(minDeadEntries) {
 		summary := &index{blocks: []block{{queueKey: queueKey{"Old", 0}, first: i, end: i + 1, firstPhy: i, lastPhy: i, records: 1}}}
-		entries = append(entries, addedEntry(objectName{lastPhy: i, class: class{hours: 1}}, 100, summary))
+		entries = append(entries, addedEntry(objectName{lastPhy: i, hours: 1}, 100, summary))
 	}
 	a.save(entries...)
 

@@ -29,7 +29,7 @@ func slaveBesideManifest(t *testing.T) *Archive {
 	require.NoError(t, err)
 	require.Len(t, contents.history, 1)
 	m := &manifest{
-		name: metaName{epoch: "000000-0000000001-0000000000000001"}, objects: contents.history, manifestFile: manifestFile{Version: manifestVersion, Store: "a"},
+		name: metaName{epoch: "000000-0000000001-0000000000000001"}, objects: contents.history, Version: manifestVersion, Store: "a",
 	}
 	require.NoError(t, a.putManifest(t.Context(), m, nil, nil))
 	return a

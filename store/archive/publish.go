@@ -91,10 +91,9 @@ func (a *Archive) publish(ctx context.Context) error {
 		p.metadataAt = now
 		return nil
 	}
-	next := &manifest{name: metaName{epoch: e}, objects: a.catalog.names(0, maxOffset), manifestFile: manifestFile{
+	next := &manifest{name: metaName{epoch: e}, objects: a.catalog.names(0, maxOffset),
 		Version: manifestVersion, Store: id.Store, Parent: p.parent, Promoted: a.owner.promoted, Broker: a.cfg.Addr, TimeMs: now.UnixMilli(),
-		LogStart: bounds.Start, LogEnd: bounds.Durable, Expired: p.expired, Deleted: id.Deleted, Metadata: map[string]string{},
-	}}
+		LogStart: bounds.Start, LogEnd: bounds.Durable, Expired: p.expired, Deleted: id.Deleted, Metadata: map[string]string{}}
 	if err := a.replaceManifest(ctx, head, next, metadata); err != nil || p.last != next {
 		return err
 	}

@@ -298,13 +298,11 @@ func TestConcurrentCommitsAndSaves(t *testing.T) {
 	offsets := newOffsets(t, disk)
 	var all sync.WaitGroup
 	for w := range 4 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			for i := range int64(2000) {
 				offsets.Commit(fmt.Sprint("g", w), fmt.Sprint("T", i%50), int32(i%4), i)
 			}
-		}()
+		})
 	}
 	for range 20 {
 		require.NoError(t, offsets.Save())

@@ -66,14 +66,13 @@ func withURL(text string) string {
 // networkFailure converts a transport error into Java's connect, timeout or send exception.
 func networkFailure(addr string, timeout time.Duration, err error) error {
 	var dial *net.OpError
-	var handshake *certs.HandshakeError
 	var exception *javaException
 	switch {
 	case errors.As(err, &exception):
 		return err
 	case errors.As(err, &dial) && dial.Op == "dial", strings.HasPrefix(err.Error(), "connect to "):
 		text := "connect to " + addr + " failed"
-		if errors.As(err, &handshake) { // show the TLS error, because mqadmin has no log file
+		if handshake, ok := errors.AsType[*certs.HandshakeError](err); ok { // show the TLS error, because mqadmin has no log file
 			text += ": " + handshake.Error()
 		}
 		return &javaException{class: remotingPrefix + "RemotingConnectException", code: -1, text: text}
@@ -94,8 +93,7 @@ func Exception(class, text string) error { return &javaException{class: class, c
 
 // CodeOf returns the server's response code that err carries, or -1 if there is none.
 func CodeOf(err error) int32 {
-	var f *javaException
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*javaException](err); ok {
 		return f.code
 	}
 	return -1
@@ -103,8 +101,7 @@ func CodeOf(err error) int32 {
 
 // ReasonOf returns an error's text without the Java class name, the code prefix and the FAQ link.
 func ReasonOf(err error) string {
-	var f *javaException
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*javaException](err); ok {
 		return cmp.Or(f.reason, f.text)
 	}
 	return err.Error()

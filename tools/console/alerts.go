@@ -97,11 +97,10 @@ func (a *alerter) fire(s *doctor.Snapshot, f *doctor.Finding, group string) {
 		return
 	}
 	translate := a.language.Text
-	next := &alert{level: f.Level, isGroup: f.Group != nil, flapping: known != nil && (!open || known.flapping), Alert: webhook.Alert{
+	next := &alert{level: f.Level, isGroup: f.Group != nil, flapping: known != nil && (!open || known.flapping),
 		Status: webhook.Firing, ID: f.ID, Type: f.Kind, Severity: strings.ToLower(i18n.English.Text(f.Level.Label())), Subject: f.Subject,
 		Summary: translate(f.What), Evidence: translate(f.Evidence), Advice: translate(f.Remedy), StartsAt: f.Since.Truncate(time.Second),
-		URL: f.Page, Group: group, Name: translate(strings.TrimPrefix(f.ID, f.Kind+"/")),
-	}}
+		URL: f.Page, Group: group, Name: translate(strings.TrimPrefix(f.ID, f.Kind+"/"))}
 	if open {
 		next.StartsAt = known.StartsAt
 	}

@@ -118,9 +118,8 @@ func TestAnUnreachableServerResolvesNothing(t *testing.T) {
 
 func TestDifferingUsersAreNotResolvedWhileTheOtherMasterIsDown(t *testing.T) {
 	c := newAlertingCluster(i18n.English)
-	c.alerter.alerts["users-differ/broker-b"] = &alert{Alert: webhook.Alert{
-		ID: "users-differ/broker-b", Type: "users-differ", Severity: "warning", Subject: "broker-b",
-	}}
+	c.alerter.alerts["users-differ/broker-b"] = &alert{
+		ID: "users-differ/broker-b", Type: "users-differ", Severity: "warning", Subject: "broker-b"}
 	c.Brokers["a:1"].Down = true
 	require.Equal(t, []string{"firing critical broker-unavailable/broker-a/a:1"}, c.run(t, time.Hour))
 	c.Brokers["a:1"].Down = false

@@ -100,7 +100,7 @@ func TestJSONLinesAreLosslessAndCSVMarksExcerpts(t *testing.T) {
 	require.Contains(t, s.page("messages?topic=orders"), `href="messages.jsonl?topic=orders"`)
 
 	e := &export{request: &request{Console: s.console}}
-	e.add(&adminclient.Message{Message: message.Message{Properties: "a\x01\xff"}})
+	e.add(&adminclient.Message{Properties: "a\x01\xff"})
 	require.Contains(t, e.file.String(), `"propertiesBase64":"YQH/"`)
 
 	s.responses = map[int32]any{protocol.PullMessage: protocol.SystemError}

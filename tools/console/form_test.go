@@ -156,7 +156,7 @@ func TestBrokersShowTheirImplementationAndDocumentTheirSettings(t *testing.T) {
 	s := newShop(t)
 	require.Contains(t, plainText(s.page("brokers")), "rocketd "+version.Number)
 	cluster := s.console.watcher.latest
-	cluster.Brokers = append(cluster.Brokers, &doctor.Broker{Holder: adminclient.Holder{Name: "b"}, Status: map[string]string{"brokerVersionDesc": "V4_9_7"}})
+	cluster.Brokers = append(cluster.Brokers, &doctor.Broker{Name: "b", Status: map[string]string{"brokerVersionDesc": "V4_9_7"}})
 	require.Contains(t, plainText(s.request(http.MethodGet, "brokers", "").Body.String()), "Apache RocketMQ 4.9.7 1 of 2 rocketd "+version.Number+" 1 of 2")
 
 	s.configure("transactionCheckMax=3")

@@ -23,7 +23,7 @@ const historyStart = 1_800_000_000
 
 func recorded(name string, id, after, step int64, p points) brokerHistory {
 	return brokerHistory{
-		broker:  &doctor.Broker{Holder: adminclient.Holder{Name: name, Addr: "host:1"}, ID: id},
+		broker:  &doctor.Broker{Name: name, Addr: "host:1", ID: id},
 		History: &timeseries.History{Master: p[timeseries.Lag] != nil, Start: historyStart + after, Step: step, Points: p},
 	}
 }
@@ -64,7 +64,7 @@ func TestNewestPointsWaitForABrokerThatSamplesLessOften(t *testing.T) {
 
 func TestMissingHistoryIsAGapOrNamed(t *testing.T) {
 	failed := func(name string, err error) brokerHistory {
-		return brokerHistory{broker: &doctor.Broker{Holder: adminclient.Holder{Name: name}}, err: err}
+		return brokerHistory{broker: &doctor.Broker{Name: name}, err: err}
 	}
 	at := func(seconds int64) string { return i18n.English.Text(time.Unix(historyStart+seconds, 0)) }
 	full := recorded("full", 0, 0, 0, nil)

@@ -131,7 +131,7 @@ func (rq *request) apply() (*page, error) {
 		return nil, reject(http.StatusGone, i18n.T("This preview was already confirmed or has expired. The Changes page lists what was done."))
 	}
 	rq.plans.remove(id)
-	o := &outcome{page: page{Nav: "changes", Title: p.title}, id: id, user: p.user, at: rq.Clock.Now()}
+	o := &outcome{Nav: "changes", Title: p.title, id: id, user: p.user, at: rq.Clock.Now()}
 	err := p.execute(rq, o)
 	if errors.Is(err, errOutdated) {
 		rq.form = p.form

@@ -31,7 +31,7 @@ func newSharedClient(delay time.Duration) *sharedClient {
 	for i := range 20 {
 		b.Groups[fmt.Sprint("g", i)] = &admintest.Group{End: 1, Oldest: 2 * time.Minute, Clients: []string{"app"}}
 	}
-	return &sharedClient{Cluster: admintest.Cluster{Brokers: map[string]*admintest.Broker{"a:1": b}}, delay: delay}
+	return &sharedClient{Brokers: map[string]*admintest.Broker{"a:1": b}, delay: delay}
 }
 
 func (c *sharedClient) Call(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error) {

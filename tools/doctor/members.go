@@ -128,7 +128,7 @@ func (l *collector) listBrokers() {
 			for id, addr := range data.BrokerAddrs {
 				// NameServers can briefly disagree during an election
 				if key := (brokerKey{name, addr}); all[key] == nil {
-					all[key] = &Broker{Holder: adminclient.Holder{Name: name, Addr: addr}, Cluster: data.Cluster, ID: id, Registered: l.At}
+					all[key] = &Broker{Name: name, Addr: addr, Cluster: data.Cluster, ID: id, Registered: l.At}
 				}
 			}
 		}
@@ -181,7 +181,7 @@ func (l *collector) addRemembered(all map[brokerKey]*Broker) {
 			continue
 		}
 		if b == nil {
-			b = &Broker{Holder: adminclient.Holder{Name: m.Name, Addr: m.Addr}, Cluster: m.Cluster, ID: m.ID}
+			b = &Broker{Name: m.Name, Addr: m.Addr, Cluster: m.Cluster, ID: m.ID}
 			all[key] = b
 		}
 		b.Registered = earliest(b.Registered, l.At.Add(-millis(max(m.ForMs, 1))))

@@ -10,7 +10,6 @@ import (
 
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
-	"rocketd/tools/adminclient"
 	"rocketd/tools/i18n"
 )
 
@@ -53,7 +52,7 @@ func TestReasonWithoutARuleIsShown(t *testing.T) {
 
 func TestUnreachableAddressIsReportedUnlessClientsReachIt(t *testing.T) {
 	s := &Snapshot{}
-	b := &Broker{Holder: adminclient.Holder{Name: "a"}, report: &diagnostics.BrokerReport{Name: "a"}, reach: reachability{err: errors.New("refused")}}
+	b := &Broker{Name: "a", report: &diagnostics.BrokerReport{Name: "a"}, reach: reachability{err: errors.New("refused")}}
 	require.Contains(t, i18n.English.Text(addressUnreachable(s, b).Remedy), "brokerIP1")
 	b.Status = map[string]string{"putTps": "1.0 1.0 1.0"}
 	require.Nil(t, addressUnreachable(s, b))

@@ -242,7 +242,7 @@ func TestForcedDeletionIsNotBlamedOnFileReservedTime(t *testing.T) {
 
 func TestEveryBrokerWithTooFewReadQueuesIsNamed(t *testing.T) {
 	fewer := consumeSettings{readQueues: map[string]int32{"orders": 3}}
-	a, b := &Broker{Holder: adminclient.Holder{Name: "a"}, consume: fewer}, &Broker{Holder: adminclient.Holder{Name: "b"}, consume: fewer}
+	a, b := &Broker{Name: "a", consume: fewer}, &Broker{Name: "b", consume: fewer}
 	s := &Snapshot{topics: map[string]*Topic{"orders": {Parts: []Part{{a, 3, protocol.PermRead}, {b, 3, protocol.PermRead}}}}}
 	require.Contains(t, i18n.English.Text(s.blockingSetting(a, "billing", protocol.MessageQueue{Topic: "orders", QueueID: 3}).evidence), "On a, b the topic")
 }

@@ -135,9 +135,7 @@ func (s *shop) Call(ctx context.Context, addr string, req *protocol.Command) (*p
 		report, _ := fastjson.Marshal(diagnostics.BrokerReport{Name: "a", Discards: s.discards})
 		info.Table[diagnostics.Field] = string(report)
 	}
-	for key, value := range s.status {
-		info.Table[key] = value
-	}
+	maps.Copy(info.Table, s.status)
 	resp.Body, err = fastjson.Marshal(info)
 	return resp, err
 }
@@ -348,7 +346,7 @@ func TestASkippedMessageIsNotCalledConsumed(t *testing.T) {
 		s.join("one", protocol.Clustering, "orders", "*", 0)
 		s.commit("orders", 3)
 		record := func(group, cause string, count int64, at diagnostics.Place) diagnostics.Discarded {
-			return diagnostics.Discarded{Discard: diagnostics.Discard{Topic: "orders", Group: group, Cause: cause, Remark: "see " + cause, Count: count}, Places: []diagnostics.Place{at}}
+			return diagnostics.Discarded{Topic: "orders", Group: group, Cause: cause, Remark: "see " + cause, Count: count, Places: []diagnostics.Place{at}}
 		}
 		s.discards = []diagnostics.Discarded{
 			record("billing", diagnostics.CauseReset, 1, diagnostics.Place{From: 1, End: 2}), record("billing", "a-future-cause", 1, diagnostics.Place{MessageID: dropped.id}),

@@ -209,7 +209,7 @@ func (t *tool) session(ctx context.Context, o parsedOptions) *session {
 	s.Admin = adminclient.Admin{
 		Ctx: ctx, Client: s.client, Clock: t.Clock, Timeout: adminclient.CallTimeout, UnpackBytes: maxUnpackedBytes, Warn: s.warn, Fail: s.fail,
 	}
-	for _, addr := range strings.Split(servers, ";") {
+	for addr := range strings.SplitSeq(servers, ";") {
 		if addr = strings.TrimSpace(addr); addr != "" {
 			s.Names = append(s.Names, addr)
 		}

@@ -58,7 +58,7 @@ func (s *session) scan(o parsedOptions, routeOf, broker string) (*scan, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &scan{puller: puller{session: s, subscription: cmp.Or(o.text("s"), protocol.SubscribeAll), route: route}, charset: charset}
+	c := &scan{session: s, subscription: cmp.Or(o.text("s"), protocol.SubscribeAll), route: route, charset: charset}
 	for key, field := range map[string]*int64{"b": &c.fromMs, "e": &c.toMs} {
 		if o.has(key) {
 			if *field, err = s.parseTime(o.text(key)); err != nil {
@@ -254,7 +254,7 @@ func consumeMessage(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
-	c := &scan{puller: puller{session: s, group: o.text("g"), subscription: protocol.SubscribeAll, route: route}, out: s.stream(), withBody: true, heading: "Consume ok\n", fromMs: begin, toMs: end}
+	c := &scan{session: s, group: o.text("g"), subscription: protocol.SubscribeAll, route: route, out: s.stream(), withBody: true, heading: "Consume ok\n", fromMs: begin, toMs: end}
 	if o.has("i") {
 		return c.out.end(c.consumeQueue(mq, offset, limit))
 	}

@@ -43,7 +43,7 @@ func queryMsgByID(s *session, o parsedOptions) error {
 		return err
 	}
 	all := []any{}
-	for _, id := range strings.Split(o.text("i"), ",") {
+	for id := range strings.SplitSeq(o.text("i"), ",") {
 		if id = strings.TrimSpace(id); id == "" {
 			continue
 		}

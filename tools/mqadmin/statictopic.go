@@ -123,7 +123,7 @@ func (s *session) readStaticTopic(info *protocol.ClusterInfo, topic string) (sta
 			return nil, fmt.Errorf("%s has no master now, and may have queues of the topic", name)
 		}
 		part, err := adminclient.Decode[staticPart](s.CallBroker(addr, adminclient.Request(protocol.GetTopicConfig,
-			protocol.GetTopicConfigHeader{Topic: topic, RPC: protocol.RPC{Logical: new(true)}})))
+			protocol.GetTopicConfigHeader{Topic: topic, Logical: new(true)})))
 		switch {
 		case err != nil && adminclient.CodeOf(err) == protocol.TopicNotExist:
 		case err != nil:

@@ -130,7 +130,7 @@ func parseAttributes(text string) (map[string]string, error) {
 	if text == "" {
 		return attributes, nil
 	}
-	for _, part := range strings.Split(text, ",") {
+	for part := range strings.SplitSeq(text, ",") {
 		key, value, assigned := strings.Cut(part, "=")
 		switch {
 		case assigned && !strings.Contains(key, "+"):
@@ -212,7 +212,7 @@ func (s *session) mergeOrder(topic, broker, order string) error {
 	if err != nil {
 		s.warn(err) // the topic may have no orderConf yet
 	} else if old, _ := resp.Field("value"); old != "" {
-		for _, part := range strings.Split(old, ";") {
+		for part := range strings.SplitSeq(old, ";") {
 			name, _, _ := strings.Cut(part, ":")
 			parts[name] = part
 		}

@@ -56,7 +56,7 @@ func TestSendMessageWithATrace(t *testing.T) {
 	require.Equal(t, id+" k1 k2", message.ParseProperties(h.Properties)["KEYS"])
 	report := strings.ReplaceAll(string(c.last().Body), "\x01", ",")
 	require.Regexp(t, `^Pub,\d{13},here,\d{13},T1,`+id+`,TagA,k1 k2,10.0.0.1:10911,5,\d+,0,0A,true\x02$`, report)
-	events := (&adminclient.Message{Message: message.Message{Body: c.last().Body}}).TraceOf(id)
+	events := (&adminclient.Message{Body: c.last().Body}).TraceOf(id)
 	require.Len(t, events, 1)
 	require.True(t, events[0].Success)
 

@@ -166,7 +166,7 @@ func (c *Client) sendRequest(m *message.Message) *protocol.Command {
 	req := protocol.NewRequest(protocol.SendMessage, &protocol.SendHeader{
 		ProducerGroup: group, Topic: m.Topic, DefaultTopic: message.DefaultTopic, DefaultTopicQueueNums: defaultQueues, QueueID: m.QueueID,
 		SysFlag: m.SysFlag &^ (message.FlagBornHostV6 | message.FlagStoreHostV6), BornTimestampMs: m.BornTimestampMs, Flag: m.Flag,
-		Properties: trimmed.Properties, ReconsumeTimes: m.ReconsumeTimes, RPC: protocol.RPC{Logical: new(false)},
+		Properties: trimmed.Properties, ReconsumeTimes: m.ReconsumeTimes, Logical: new(false),
 	})
 	req.SetField(rpc.ExtAwaitDisk, "true")
 	req.Body = m.Body

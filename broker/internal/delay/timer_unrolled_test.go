@@ -59,7 +59,7 @@ type failback struct {
 func newFailback(t *testing.T) *failback {
 	f := &failback{t: t, start: time.UnixMilli(1_700_000_000_000), diskA: vfs.NewMem()}
 	f.clock = clockwork.NewFakeClockAt(f.start)
-	f.log = &sharedLog{timerQueue: timerQueue{put: map[string]int{}}, clock: f.clock}
+	f.log = &sharedLog{put: map[string]int{}, clock: f.clock}
 	f.a, f.b = f.open(f.diskA), f.open(vfs.NewMem())
 	t.Cleanup(func() { require.NoError(t, errors.Join(f.a.Close(), f.b.Close())) })
 	return f

@@ -44,7 +44,7 @@ func newFixture(t *testing.T, namesrvAddr string) *fixture {
 	f.Registrar = New(Deps{
 		Clock: f.clock, Client: f, Host: Host{Networks: func() []Network { return nil }},
 		Settings: func() *Settings {
-			return &Settings{Name: "a", Permission: 6, Period: time.Minute, Timeout: time.Hour, Discovery: Discovery{NamesrvAddr: namesrvAddr}}
+			return &Settings{Name: "a", Permission: 6, Period: time.Minute, Timeout: time.Hour, NamesrvAddr: namesrvAddr}
 		},
 		Topics: func() Topics {
 			f.mu.Lock()

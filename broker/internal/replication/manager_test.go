@@ -71,12 +71,10 @@ func openManager(t *testing.T, disk vfs.FS, cfg Config, epoch *Epoch) (*testMana
 	cfg.ClusterName, cfg.BrokerName, cfg.StoreDir = "C", "B", "/store"
 	m := &testManager{t: t, visible: make(chan store.Arrival, 10)}
 	m.Manager = New(cfg, Deps{
-		Metadata: Metadata{
-			Topics: metadata.NewTopics(file(TopicsFile)), Groups: metadata.NewGroups(file(GroupsFile)), Modes: metadata.NewRequestModes(file(ModesFile)),
-			Accounts: auth.NewAccounts(file(AccountsFile)), Offsets: metadata.NewOffsets(file(OffsetsFile)),
-			Mappings: statictopic.New(file(MappingsFile), "B", metadata.NewTopics(file(TopicsFile))), Manifest: NewManifest(file("tableManifest.json")),
-		},
-		Hooks:    Hooks{WakeConsumers: func(a store.Arrival) { m.visible <- a }, Register: func() {}},
+		Topics: metadata.NewTopics(file(TopicsFile)), Groups: metadata.NewGroups(file(GroupsFile)), Modes: metadata.NewRequestModes(file(ModesFile)),
+		Accounts: auth.NewAccounts(file(AccountsFile)), Offsets: metadata.NewOffsets(file(OffsetsFile)),
+		Mappings: statictopic.New(file(MappingsFile), "B", metadata.NewTopics(file(TopicsFile))), Manifest: NewManifest(file("tableManifest.json")),
+		WakeConsumers: func(a store.Arrival) { m.visible <- a }, Register: func() {},
 		Settings: func() Settings { return Settings{Settings: &settings} },
 		Addr:     func() string { return "b:10911" },
 		Pending:  groupcommit.New(clock, 10, func() groupcommit.Timeouts { return groupcommit.Timeouts{Disk: time.Minute, Slaves: time.Minute} }),
@@ -216,8 +214,8 @@ func TestASlaveRunsTheServicesOfItsMode(t *testing.T) {
 		}
 	}
 	m.SetFeatures(Features{
-		{Name: "local", Service: Service{Following: service("following"), Acting: service("acting"), Local: true}},
-		{Name: "forwards", Service: Service{Acting: service("without enableRemoteEscape")}},
+		{Name: "local", Following: service("following"), Acting: service("acting"), Local: true},
+		{Name: "forwards", Acting: service("without enableRemoteEscape")},
 	})
 	stop := background(t, m.slave.runServices)
 

@@ -348,7 +348,7 @@ func (s *slave) pushOffsets(ctx context.Context, master *metadata.Committed) err
 			continue // the master would reject this offset
 		}
 		req := protocol.NewRequest(protocol.UpdateConsumerOffset, &protocol.UpdateConsumerOffsetHeader{
-			ConsumerGroup: o.Group, Topic: o.Topic, QueueID: o.QueueID, CommitOffset: o.Offset, RPC: protocol.RPC{BrokerName: s.cfg.BrokerName, Logical: new(false)},
+			ConsumerGroup: o.Group, Topic: o.Topic, QueueID: o.QueueID, CommitOffset: o.Offset, BrokerName: s.cfg.BrokerName, Logical: new(false),
 		})
 		req.SetField(protocol.ExtPassedOn, "true")
 		s.pending.refetch.Store(true) // the master may ignore it

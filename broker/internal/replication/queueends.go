@@ -81,7 +81,7 @@ func (s *slave) fetchEmptyQueues(ctx context.Context) (map[string]map[int32]int6
 			continue
 		}
 		var stats protocol.TopicStats
-		req := protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: name, RPC: protocol.RPC{Logical: new(false)}})
+		req := protocol.NewRequest(protocol.GetTopicStatsInfo, &protocol.TopicStatsHeader{Topic: name, Logical: new(false)})
 		req.SetField(rpc.ExtLocalOffsets, "1")
 		if err := s.callJSON(ctx, s.masterAddr(), req, &stats); err != nil && !isUnsupported(err) {
 			return nil, err

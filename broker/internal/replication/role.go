@@ -140,7 +140,7 @@ func (r staticMaster) start(g *run.Group, stages Stages) {
 		if !r.awaitRepairsSaved(ctx) {
 			return nil
 		}
-		return r.runMasterServices(ctx, Feature{Name: "lost tables", Service: Service{Master: r.restoreWhenSlaveConnects}})
+		return r.runMasterServices(ctx, Feature{Name: "lost tables", Master: r.restoreWhenSlaveConnects})
 	})
 }
 

@@ -149,7 +149,7 @@ func checkRequest(half *message.Message, brokerName string) (*protocol.Command, 
 	}
 	req := protocol.NewRequest(protocol.CheckTransactionState, &protocol.CheckTransactionStateHeader{
 		Topic: half.Topic, TranStateTableOffset: half.QueueOffset, CommitLogOffset: half.PhyOffset,
-		MsgID: half.UniqKey(), TransactionID: half.UniqKey(), OffsetMsgID: half.MsgID, RPC: protocol.RPC{BrokerName: brokerName},
+		MsgID: half.UniqKey(), TransactionID: half.UniqKey(), OffsetMsgID: half.MsgID, BrokerName: brokerName,
 	})
 	req.Flag |= protocol.FlagOneway
 	req.Body = body

@@ -58,7 +58,7 @@ type source struct {
 
 func parse(sources []source) (*Rules, error) {
 	rules := &Rules{
-		PlainACL: protocol.PlainACL{GlobalWhiteAddrs: []string{}, Accounts: []protocol.PlainAccount{}},
+		GlobalWhiteAddrs: []string{}, Accounts: []protocol.PlainAccount{},
 		Versions: map[string]protocol.PlainVersion{}, accounts: map[string]*Account{},
 	}
 	for _, s := range sources {

@@ -36,7 +36,7 @@ func (c *TLSConfig) ServerOf(files *Files, log zerolog.Logger, protocols ...stri
 
 func newServer(base *tls.Config, files *Files, log zerolog.Logger) *Server {
 	base.DynamicRecordSizingDisabled = true // always use full-size TLS records, because each one costs a write
-	return &Server{source: source{base: base, files: files, log: log, build: func(s *source, c contents) (config *tls.Config, err error) {
+	return &Server{base: base, files: files, log: log, build: func(s *source, c contents) (config *tls.Config, err error) {
 		config = s.base.Clone()
 		var pair tls.Certificate
 		if s.files == nil {
@@ -46,7 +46,7 @@ func newServer(base *tls.Config, files *Files, log zerolog.Logger) *Server {
 		}
 		config.Certificates = []tls.Certificate{pair}
 		return config, err
-	}}}
+	}}
 }
 
 // Over wraps nc in a TLS server connection. It does not perform the handshake.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"path/filepath"
 
 	"rocketd/compat/fastjson"
@@ -130,9 +131,7 @@ func (j *Journal) add(body []byte) error {
 	for _, name := range record.Deleted {
 		j.Entries[name] = nil
 	}
-	for name, text := range record.Put {
-		j.Entries[name] = text
-	}
+	maps.Copy(j.Entries, record.Put)
 	if len(record.Extra) > 0 {
 		j.extra = record.Extra
 		clear(j.patch)

@@ -262,9 +262,7 @@ func TestConcurrentCreationsShareAWrite(t *testing.T) {
 	topics := newTopics(t, step)
 	var created sync.WaitGroup
 	for i := range creations {
-		created.Add(1)
-		go func() {
-			defer created.Done()
+		created.Go(func() {
 			isNew, err := topics.Ensure(topic(fmt.Sprint("T", i/2), 1))
 			_ = isNew
 			if err != nil {
@@ -273,7 +271,7 @@ func TestConcurrentCreationsShareAWrite(t *testing.T) {
 			if _, ok := topics.Get(fmt.Sprint("T", i/2)); !ok {
 				t.Error("an acknowledged topic is missing")
 			}
-		}()
+		})
 	}
 	testkit.Eventually(t, func() bool { return topics.commits.newest() == creations/2 }, "all creations are pending")
 	close(gate)

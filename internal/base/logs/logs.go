@@ -195,14 +195,14 @@ func (f *Files) fileOf(event []byte) string {
 		return f.main
 	}
 	part := event[at+len(partKey):]
-	if end := bytes.IndexByte(part, '"'); end >= 0 {
-		if string(part[:end]) == "metrics" { // one metrics file per server
+	if before, _, ok := bytes.Cut(part, []byte{'"'}); ok {
+		if string(before) == "metrics" { // one metrics file per server
 			return f.main + "_metrics"
 		}
-		if file, ok := partFiles[string(part[:end])]; ok {
+		if file, ok := partFiles[string(before)]; ok {
 			return file
 		}
-		if string(part[:end]) == "audit" {
+		if string(before) == "audit" {
 			return auditFile(f.main)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func ParseDelayLevels(list string) ([]time.Duration, error) {
 	units := map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour}
 	var levels []time.Duration
-	for _, text := range strings.Split(list, " ") {
+	for text := range strings.SplitSeq(list, " ") {
 		text = strings.TrimSpace(text)
 		if text == "" {
 			continue

@@ -74,7 +74,7 @@ func appendFields(fields []field, t reflect.Type, index []int) []field {
 		case tagged && f.IsExported():
 			name, options, _ := strings.Cut(tag, ",")
 			key := Key{Name: name, Type: typeName(f.Type)}
-			for _, option := range strings.Split(options, ",") {
+			for option := range strings.SplitSeq(options, ",") {
 				switch option {
 				case "static":
 					key.Static = true

@@ -50,7 +50,7 @@ type config struct {
 }
 
 func newConfig() *config {
-	return &config{storeConfig: storeConfig{FileSize: 1 << 30, Ratio: 1}, serverConfig: serverConfig{IdleSeconds: 120, derived: 1}, Name: "broker-a", Auto: true, Port: 10911}
+	return &config{FileSize: 1 << 30, Ratio: 1, IdleSeconds: 120, derived: 1, Name: "broker-a", Auto: true, Port: 10911}
 }
 
 func TestKeys(t *testing.T) {

@@ -164,7 +164,7 @@ func (t *Discards) entry(now time.Time, d Discard) *discardEntry {
 		key = discardKey{firstLine(key.topic), firstLine(key.group), firstLine(key.cause)}
 	}
 	if t.entries[key] == nil {
-		t.entries[key] = &discardEntry{Discard: Discard{Topic: key.topic, Group: key.group, Cause: key.cause}, first: now}
+		t.entries[key] = &discardEntry{Topic: key.topic, Group: key.group, Cause: key.cause, first: now}
 	}
 	return t.entries[key]
 }

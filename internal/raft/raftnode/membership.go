@@ -147,7 +147,7 @@ func (m *membership) String() string {
 
 // configured returns the membership that the key describes.
 func (n *Node) configured() *membership {
-	m := &membership{directory: directory{Group: digest(handshakeOf(n.Protocol, n.Voters)), Known: n.Voters}}
+	m := &membership{Group: digest(handshakeOf(n.Protocol, n.Voters)), Known: n.Voters}
 	for _, v := range n.Voters {
 		m.Members = append(m.Members, Member{Voter: v})
 	}

@@ -199,8 +199,8 @@ func (n *Node) compare(v Voter, term *uint64, last entry, leader string) (notAhe
 // mismatch of id and address also distinguishes the request from a real pre-vote.
 func (n *Node) preVote(id int64, sender string, term uint64, last entry) (resp raft.RequestPreVoteResponse, err error) {
 	request := raft.RequestPreVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(idOf(n.self())), Addr: []byte(sender)},
-		Term:      term, LastLogIndex: last.index, LastLogTerm: last.term,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(idOf(n.self())), Addr: []byte(sender),
+		Term: term, LastLogIndex: last.index, LastLogTerm: last.term,
 	}
 	err = n.transport.Load().RequestPreVote(idOf(id), raft.ServerAddress(n.addrOf(id)), &request, &resp)
 	return resp, err

@@ -142,7 +142,7 @@ func (h *handshaker) startTLS(nc net.Conn) (net.Conn, credentials.AuthInfo, erro
 		}
 	}
 	return nc, credentials.TLSInfo{
-		State: secure.ConnectionState(), CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
+		State: secure.ConnectionState(), SecurityLevel: credentials.PrivacyAndIntegrity,
 	}, err
 }
 

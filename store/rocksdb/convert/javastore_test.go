@@ -100,7 +100,7 @@ func (j *javaStore) send(n int, topic, light string) {
 		}
 		r, err := j.open.Put(m)
 		require.NoError(j.t, err)
-		for _, name := range strings.Fields(topic + " " + light) {
+		for name := range strings.FieldsSeq(topic + " " + light) {
 			if _, end, _ := j.open.QueueRange(name, 0); !j.unflushed {
 				q := queueID{topic: name}
 				j.queues[rocksdb.Default][string(numbers(append(q.key(""), 1), end-1))] = entryValue(r.PhyOffset, r.Size)

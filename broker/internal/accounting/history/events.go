@@ -41,7 +41,7 @@ func (e *events) count(topic, group string, add func(*increase)) {
 		if e.counts == nil {
 			e.counts = map[eventKey]*increase{}
 		}
-		n = &increase{Increase: stats.Increase{Topic: strings.Clone(key.topic), Group: strings.Clone(key.group)}}
+		n = &increase{Topic: strings.Clone(key.topic), Group: strings.Clone(key.group)}
 		e.counts[eventKey{n.Topic, n.Group}] = n
 	}
 	add(n)

@@ -27,7 +27,7 @@ func Shrink(p Plan, maxRuns int, fails func(Plan) bool) Plan {
 			needed = half + 1
 		}
 	}
-	for i := len(p.Workloads) - 1; i >= 0; i-- {
+	for i := range slices.Backward(p.Workloads) {
 		candidate := p
 		candidate.Workloads = slices.Delete(slices.Clone(p.Workloads), i, i+1)
 		try(candidate, schedulesPerCandidate)

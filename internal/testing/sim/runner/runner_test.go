@@ -90,7 +90,7 @@ func TestCIRunsAllRegressionPlansAndTheFirstSeeds(t *testing.T) {
 }
 
 func TestCIFailsIfChecksHardlyApply(t *testing.T) {
-	r := &runner{options: options{ci: true, runs: 25}, summary: newSummary()}
+	r := &runner{ci: true, runs: 25, summary: newSummary()}
 	require.True(t, r.isRepresentative())
 	require.NotEmpty(t, r.summary.counts.Rare())
 	r.runs = 5

@@ -32,7 +32,7 @@ func (c *client) newMessage() *outgoing { return c.newMessageFor(pick(c.random, 
 
 func (c *client) newMessageFor(q history.Queue) *outgoing {
 	n := c.serial.Add(1)
-	m := &outgoing{Op: history.Op{Kind: history.Send, Subject: fmt.Sprint(c.topic, "#", n), Queue: q}, key: fmt.Sprintf("7F000001000118B4AAC2%012X", n)}
+	m := &outgoing{Kind: history.Send, Subject: fmt.Sprint(c.topic, "#", n), Queue: q, key: fmt.Sprintf("7F000001000118B4AAC2%012X", n)}
 	m.body, m.via = []byte(m.Subject), q.Broker
 	if c.oneIn(16) { // large messages span pages and roll the commit log
 		m.body = append(m.body, strings.Repeat(" ", c.intN(12<<10))...)
@@ -72,7 +72,7 @@ func sendPlain(c *client) { c.send(c.newMessage()) }
 
 // sendProbe sends a message that is not recorded. Its success shows that addr is the current master.
 func (c *client) sendProbe(addr string, size int) response {
-	r := c.call(addr, c.sendRequest(&outgoing{Op: history.Op{Queue: history.Queue{Topic: probeTopic}}, body: make([]byte, size)}))
+	r := c.call(addr, c.sendRequest(&outgoing{Queue: history.Queue{Topic: probeTopic}, body: make([]byte, size)}))
 	if storeHost, _, _ := message.ParseOffsetMsgID(r.text("msgId")); r.ok() && storeHost.String() != addr {
 		r.Command = &protocol.Command{Code: protocol.SystemBusy, Remark: "relayed to " + storeHost.String()}
 	}

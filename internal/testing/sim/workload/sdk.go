@@ -73,10 +73,9 @@ var (
 
 // generic is no real library. It waits for the response to each offset commit, so that the checker can bound its duplicates, and
 // its short intervals bring it back to a Broker between two faults.
-var generic = &sdk{name: "generic", language: protocol.LangJava, version: clientVersion, pops: true, intervals: intervals{
+var generic = &sdk{name: "generic", language: protocol.LangJava, version: clientVersion, pops: true,
 	timeout: requestTimeout, suspend: pullSuspend, pollTimeout: requestTimeout + pullSuspend, backoff: errorBackoff,
-	heartbeat: heartbeatInterval, rebalance: 3 * time.Second, lockRenewal: 10 * time.Second,
-}}
+	heartbeat: heartbeatInterval, rebalance: 3 * time.Second, lockRenewal: 10 * time.Second}
 
 // The remoting clients: Java 4.9.7 and 5.5.0, and Go 2.1.2.
 var (

@@ -114,8 +114,8 @@ func (c *client) onCommand(ch *channel, cmd *v2.TelemetryCommand) *v2.TelemetryC
 		c.grpc.effective.CompareAndSwap(nil, command.Settings)
 	case *v2.TelemetryCommand_RecoverOrphanedTransactionCommand:
 		if check, onCheck := command.RecoverOrphanedTransactionCommand, c.onCheck.Load(); onCheck != nil {
-			h := protocol.CheckTransactionStateHeader{MsgID: check.Message.SystemProperties.MessageId, TransactionID: check.TransactionId}
-			h.BrokerName = c.knownBroker()
+			h := protocol.CheckTransactionStateHeader{MsgID: check.Message.SystemProperties.MessageId, TransactionID: check.TransactionId,
+				BrokerName: c.knownBroker()}
 			go (*onCheck)(ch.broker, h)
 		}
 	case *v2.TelemetryCommand_PrintThreadStackTraceCommand:

@@ -127,7 +127,7 @@ func (c *client) endHeader(m *outgoing, r response) *protocol.EndTransactionHead
 		return nil
 	}
 	return &protocol.EndTransactionHeader{MsgID: m.key, TransactionID: r.text("transactionId"),
-		TranStateTableOffset: m.Offset, CommitLogOffset: offset, RPC: protocol.RPC{BrokerName: m.Queue.Broker}}
+		TranStateTableOffset: m.Offset, CommitLogOffset: offset, BrokerName: m.Queue.Broker}
 }
 
 // endpointFor returns where the transaction of m ends: the address of a master, or the name of a gRPC channel.
