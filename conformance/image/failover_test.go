@@ -54,8 +54,8 @@ func (s *site) requireFailover(brokers []string, controller string) {
 		}, func() string { return string(out) + s.log(brokers[0]) })
 		return match
 	}
-	runAdmin("sendMessage -t orders -b group -i 0 -p before", "SEND_OK")
-	masterIP := runAdmin("getSyncStateSet -b group -a "+controller, fmt.Sprintf(`(?s)#MasterAddr\s+(\S+):10911.*#SyncStateSetNums\s+%d`, len(brokers)))[1]
+	mqadmin("sendMessage -t orders -b group -i 0 -p before", "SEND_OK")
+	masterIP := mqadmin("getSyncStateSet -b group -a "+controller, fmt.Sprintf(`(?s)#MasterAddr\s+(\S+):10911.*#SyncStateSetNums\s+%d`, len(brokers)))[1]
 	killed := 0
 	for _, broker := range brokers {
 		if strings.TrimSpace(s.exec(broker, "hostname -i")) == masterIP {
@@ -64,8 +64,8 @@ func (s *site) requireFailover(brokers []string, controller string) {
 		}
 	}
 	require.Equal(s.t, 1, killed, "containers with the master's address %s", masterIP)
-	runAdmin("sendMessage -t orders -b group -i 0 -p after", "SEND_OK")
-	runAdmin("consumeMessage -t orders -b group -i 0", "(?s)before.*after")
+	mqadmin("sendMessage -t orders -b group -i 0 -p after", "SEND_OK")
+	mqadmin("consumeMessage -t orders -b group -i 0", "(?s)before.*after")
 }
 
 // TestFastTry runs the scripts of Apache RocketMQ's quick starts for controller mode and DLedger.
