@@ -19,7 +19,11 @@ linters:
     - unparam       # a parameter or result that never varies is dead code
     - testifylint   # assertions that cannot fail, or that hide the values when they do
     - usetesting    # t.TempDir, t.Setenv and t.Chdir clean up after themselves
+    - modernize     # the analyzers of go fix, without a second pass over the code
   settings:
+    modernize:
+      disable:
+        - stringsbuilder  # += is clearer for a few short parts
     depguard:
       rules:
         replacements:
