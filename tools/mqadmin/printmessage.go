@@ -254,7 +254,8 @@ func consumeMessage(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
-	c := &scan{session: s, group: o.text("g"), subscription: protocol.SubscribeAll, route: route, out: s.stream(), withBody: true, heading: "Consume ok\n", fromMs: begin, toMs: end}
+	c := &scan{session: s, group: o.text("g"), subscription: protocol.SubscribeAll, route: route,
+		out: s.stream(), withBody: true, heading: "Consume ok\n", fromMs: begin, toMs: end}
 	if o.has("i") {
 		return c.out.end(c.consumeQueue(mq, offset, limit))
 	}
