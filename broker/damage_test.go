@@ -244,7 +244,29 @@ func TestASlaveReplicatesADamagedRecordAsItIs(t *testing.T) {
 		end := p.master.store.Marks().Appended
 		require.Equal(t, p.masterDisk.Peek(file, 0, end, false), p.slaveDisk.Peek(file, 0, end, false))
 		p.awaitMetadataSync()
+		require.NoError(t, p.master.stop())
+		p.until("the slave has noticed", func() bool { return p.slave.replication.ConnectedMaster() == "" })
 		require.Equal(t, []string{"after"}, bodiesOf(t, p.call(p.slave, protocol.PullMessage, pullFields("T", 1, ""), "").Body))
 		require.Equal(t, 1, strings.Count(p.logs.String(), "a stored message is damaged"))
+	})
+}
+
+func TestASlaveWithADamagedRecordSendsTheConsumerToItsMaster(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newPair(t, func(c *Config) { c.SlaveReadEnable = true })
+		for _, body := range []string{"before", damagedBody, "after"} {
+			p.mustCall(protocol.SendMessage, sendFields("T", ""), body)
+		}
+		p.awaitCaughtUp()
+		p.awaitMetadataSync()
+		flipBit(t, p.slaveDisk, damagedBody)
+		require.Equal(t, []string{"before"}, bodiesOf(t, p.call(p.slave, protocol.PullMessage, pullFields("T", 0, ""), "").Body))
+
+		resp := p.call(p.slave, protocol.PullMessage, pullFields("T", 1, ""), "")
+		require.Equal(t, protocol.PullRetryImmediately, resp.Code, resp.Remark)
+		require.EqualValues(t, 1, number(t, resp, "nextBeginOffset"))
+		require.Zero(t, number(t, resp, "suggestWhichBrokerId"))
+		require.Equal(t, []string{damagedBody, "after"}, bodiesOf(t, p.call(p.master, protocol.PullMessage, pullFields("T", 1, ""), "").Body))
+		require.Empty(t, discardCounts(p.slave.Broker))
 	})
 }

@@ -215,10 +215,22 @@ func (b *Broker) pullResponseCode(cfg *Config, h *protocol.PullHeader, status st
 	return code
 }
 
-// redirectsToMaster reports whether this slave has failed to read archived messages that its master may have. Such a pull is parked
-// briefly first, because a client whose route lacks the master repeats it without a delay.
+var errDamagedOnSlave = errors.New("this slave's copy of the message is damaged; pull it from the master")
+
+// getForPull reads like Store.Get, but a slave leaves it to its master to skip a damaged record.
+func (b *Broker) getForPull(r store.GetRequest) (*store.Batch, error) {
+	batch, err := b.store.Get(r)
+	if err == nil && batch.Unreadable > 0 && b.replication.ConnectedMaster() != "" {
+		batch.Release()
+		return nil, errDamagedOnSlave
+	}
+	return batch, err
+}
+
+// redirectsToMaster reports whether this slave has failed to read damaged or archived messages that its master may have. Such a pull
+// is parked briefly first, because a client whose route lacks the master repeats it without a delay.
 func (b *Broker) redirectsToMaster(err error) bool {
-	return errors.Is(err, archive.ErrUnavailable) && b.replication.ConnectedMaster() != ""
+	return errors.Is(err, errDamagedOnSlave) || (errors.Is(err, archive.ErrUnavailable) && b.replication.ConnectedMaster() != "")
 }
 
 // failPull responds to a pull whose read has failed. Sending the consumer to the master needs a pull result, because a client

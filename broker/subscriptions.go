@@ -63,10 +63,10 @@ func (b *Broker) readForPull(peer uint64, h *protocol.PullHeader, holds bool, su
 	}
 	guard := b.subscriptions.Guard(h.ConsumerGroup, h.Topic, peer, holds, sub)
 	if guard == nil {
-		batch, err := b.store.Get(r)
+		batch, err := b.getForPull(r)
 		return pulledBatch{Batch: batch}, err
 	}
-	batch, at, err := guard.Get(b.store.Get, r)
+	batch, at, err := guard.Get(b.getForPull, r)
 	held := at != nil && at.QueueOffset == r.Offset
 	if held {
 		batch.Status = store.OffsetOverflowOne // for this member the queue ends here
