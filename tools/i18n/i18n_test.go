@@ -98,7 +98,7 @@ func sentences(t *testing.T, source []byte, each func(form string, values int)) 
 	require.NoError(t, err)
 	for node := range ast.Preorder(file) {
 		call, ok := node.(*ast.CallExpr)
-		if !ok || strings.TrimPrefix(string(source[call.Pos()-1:call.Lparen-1]), "say.") != "T" {
+		if !ok || strings.TrimPrefix(string(source[call.Pos()-1:call.Lparen-1]), "i18n.") != "T" {
 			continue
 		}
 		if literal, ok := call.Args[0].(*ast.BasicLit); ok {
