@@ -104,7 +104,6 @@ func (c *Codec[T]) Fields() []HeaderField {
 
 func compilePlan(plan []planEntry, t reflect.Type, variant string, base uintptr) []planEntry {
 	for f := range t.Fields() {
-		f := f
 		if f.Anonymous && f.Type.Kind() == reflect.Struct {
 			plan = compilePlan(plan, f.Type, variant, base+f.Offset)
 			continue

@@ -166,7 +166,7 @@ type impatientBrokers struct {
 
 func (b *impatientBrokers) Route(ctx context.Context, topic string, client netip.Addr) ([]proxy.Place, error) {
 	route, err := b.Brokers.Route(ctx, topic, client)
-	return append(route, proxy.Place{Part: proxy.Part{Broker: "second", TopicConfig: route[0].TopicConfig}}), err
+	return append(route, proxy.Place{Broker: "second", TopicConfig: route[0].TopicConfig}), err
 }
 
 func (b *impatientBrokers) Handle(ctx context.Context, broker string, who remoting.Peer, req *protocol.Command) (*protocol.Command, error) {

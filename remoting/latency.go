@@ -123,7 +123,7 @@ func (t *latencies) add(e outcome) *latency {
 		}
 	}
 	l := &latency{outcome: e}
-	longer := append(list[:len(list):len(list)], l)
+	longer := append(slices.Clip(list), l)
 	t.list.Store(&longer)
 	return l
 }

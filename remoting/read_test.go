@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/binary"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -415,7 +416,7 @@ func TestBuffersGrowAndShrinkWithTheirUse(t *testing.T) {
 func FuzzConnection(f *testing.F) {
 	good, _ := protocol.Append(nil, request(codeEcho, 1, "text", []byte("body")))
 	f.Add(good)
-	f.Add(append(good[:len(good):len(good)], rawFrame(20, 100, "{}")...))
+	f.Add(append(slices.Clip(good), rawFrame(20, 100, "{}")...))
 	f.Add(rawFrame(6, 1<<24|2, "{}"))
 	m := NewMux(zerolog.Nop())
 	Handle(m, codeEcho, NewLane("l", 10, true), func(_ context.Context, c *Call, req *echoHeader) (*echoHeader, error) {

@@ -87,8 +87,8 @@ func (s *session) parseTime(text string) (int64, error) {
 		s.warnIfSeconds(ms)
 		return ms, nil
 	}
-	if colon := strings.LastIndexByte(text, ':'); colon >= 0 {
-		if t, err := time.ParseInLocation("2006-01-02#15:04:05.000", text[:colon]+"."+text[colon+1:], time.Local); err == nil {
+	if seconds, millis, found := strings.CutLast(text, ":"); found {
+		if t, err := time.ParseInLocation("2006-01-02#15:04:05.000", seconds+"."+millis, time.Local); err == nil {
 			return t.UnixMilli(), nil
 		}
 	}

@@ -260,7 +260,7 @@ func (d *decoder) flatten(n *yaml.Node, depth int) (content []*yaml.Node) {
 
 func (d *decoder) decodeMapping(n *yaml.Node, v reflect.Value) {
 	var fields []string
-	attributes, isMap := v.Addr().Interface().(*map[string]string)
+	attributes, isMap := reflect.TypeAssert[*map[string]string](v.Addr())
 	if isMap {
 		*attributes = map[string]string{}
 	} else {

@@ -9,6 +9,7 @@ package delay
 import (
 	"hash/crc32"
 	"math"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -131,8 +132,8 @@ func (c *copySearch) takeFrom(q realQueue, m *message.Message, key copyKey, sinc
 		return true
 	}
 	at := copies.found[key] // commit log offsets, newest first
-	for i := len(at) - 1; i >= 0; i-- {
-		if at[i] > m.PhyOffset {
+	for i, phyOffset := range slices.Backward(at) {
+		if phyOffset > m.PhyOffset {
 			copies.found[key], copies.taken[m.PhyOffset] = at[:i], struct{}{}
 			return true
 		}

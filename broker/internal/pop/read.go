@@ -102,7 +102,7 @@ func (t *request) readRetryTopic() {
 		topic, ok := t.s.Topics.Get(name)
 		switch {
 		case !ok: // remember the missing retry topic, which may be created before the pop is parked
-			t.scanned = append(t.scanned, scannedQueue{Queue: Queue{Topic: name, Group: t.h.ConsumerGroup}, end: end})
+			t.scanned = append(t.scanned, scannedQueue{Topic: name, Group: t.h.ConsumerGroup, end: end})
 		case t.body.bytes == before:
 			t.readQueues(topic)
 		}

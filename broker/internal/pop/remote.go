@@ -49,7 +49,7 @@ func (s *Service) fetchPopped(c *Checkpoint, offset int64) (*message.Message, er
 	resp, err := s.Cluster.Call(ctx, addrs[slices.Min(slices.Collect(maps.Keys(addrs)))], protocol.NewRequest(protocol.PullMessage, &protocol.PullHeader{
 		ConsumerGroup: message.ToolsConsumerGroup, Topic: c.Topic, QueueID: c.QueueID, QueueOffset: offset, MaxMsgNums: 1,
 		SysFlag: protocol.PullFlagSubscription, Subscription: protocol.SubscribeAll, ExpressionType: protocol.ExpressionTag,
-		RPC: protocol.RPC{BrokerName: c.BrokerName, Logical: new(false)},
+		BrokerName: c.BrokerName, Logical: new(false),
 	}))
 	if rpc.Rejected(err, protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved) {
 		return nil, nil

@@ -40,7 +40,7 @@ func (c *counter) Add(n int64) { c.Int64.Add(n) }
 func newConsumer(t *testing.T, seed uint64) *consumer {
 	f := newFixtureWith(t, clockwork.NewRealClock())
 	f.Config = func() Config {
-		return Config{Settings: Settings{ReviveInterval: 1000}, TimerMaxDelaySec: 60, BrokerPermission: protocol.PermRead}
+		return Config{ReviveInterval: 1000, TimerMaxDelaySec: 60, BrokerPermission: protocol.PermRead}
 	}
 	f.Schedule = func(m *message.Message, text string) error {
 		deliverMs, err := strconv.ParseInt(text, 10, 64)

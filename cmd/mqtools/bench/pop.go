@@ -65,11 +65,11 @@ func (p *popper) acknowledge(ctx context.Context, popped *protocol.PopResult) er
 	body := protocol.BatchAckBody{BrokerName: p.broker}
 	starts := map[string]int64{}
 	for entry := range strings.SplitSeq(*popped.StartOffsetInfo, ";") {
-		queue, start, _ := cutLast(entry)
+		queue, start, _ := strings.CutLast(entry, " ")
 		starts[queue], _ = strconv.ParseInt(start, 10, 64)
 	}
 	for entry := range strings.SplitSeq(*popped.MsgOffsetInfo, ";") {
-		queue, offsets, ok := cutLast(entry)
+		queue, offsets, ok := strings.CutLast(entry, " ")
 		retry, id, both := strings.Cut(queue, " ")
 		queueID, err := strconv.ParseInt(id, 10, 32)
 		if !ok || !both || err != nil {
@@ -98,14 +98,6 @@ func (p *popper) acknowledge(ctx context.Context, popped *protocol.PopResult) er
 		return err
 	}
 	return callOK(ctx, p.peer, req)
-}
-
-func cutLast(s string) (before, after string, ok bool) {
-	at := strings.LastIndexByte(s, ' ')
-	if at < 0 {
-		return s, "", false
-	}
-	return s[:at], s[at+1:], true
 }
 
 // brokerName queries the Broker's name, which a batch acknowledgement must contain.

@@ -190,11 +190,10 @@ var partKey, proxyPart = []byte(`"part":"`), []byte(`"part":"proxy"`)
 // fileOf returns the file for an event's "part" field. If nested loggers set the field twice, the last one wins. The
 // search cannot match inside a value, where quotes are escaped.
 func (f *Files) fileOf(event []byte) string {
-	at := bytes.LastIndex(event, partKey)
-	if at < 0 {
+	_, part, found := bytes.CutLast(event, partKey)
+	if !found {
 		return f.main
 	}
-	part := event[at+len(partKey):]
 	if before, _, ok := bytes.Cut(part, []byte{'"'}); ok {
 		if string(before) == "metrics" { // one metrics file per server
 			return f.main + "_metrics"

@@ -199,7 +199,7 @@ func Set(cfg any, key, value string) error {
 const javaBlanks = "\x00\x01\x02\x03\x04\x05\x06\a\b\t\n\v\f\r\x0e\x0f\x10\x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1b\x1c\x1d\x1e\x1f "
 
 func parse(v reflect.Value, value string) error {
-	if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); ok {
+	if u, ok := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr()); ok {
 		old := reflect.New(v.Type()).Elem()
 		old.Set(v)
 		err := u.UnmarshalText([]byte(value))
@@ -236,7 +236,7 @@ func parse(v reflect.Value, value string) error {
 }
 
 func formatValue(v reflect.Value) string {
-	if m, ok := v.Addr().Interface().(encoding.TextMarshaler); ok {
+	if m, ok := reflect.TypeAssert[encoding.TextMarshaler](v.Addr()); ok {
 		b, err := m.MarshalText()
 		if err != nil {
 			return err.Error() // show the error in place of the value: callers cannot return it
