@@ -76,12 +76,6 @@ type EarliestStoreTimeResult struct {
 	TimestampMs int64 `rmq:"timestamp"`
 }
 
-// ConsumerOffsets is the body of GET_ALL_CONSUMER_OFFSET; the keys are topic@group and queue id.
-type ConsumerOffsets struct {
-	DataVersion DataVersion                `json:"dataVersion"`
-	OffsetTable map[string]map[int32]int64 `json:"offsetTable"`
-}
-
 // ConsumeTimeSpanHeader is the header of QUERY_CONSUME_TIME_SPAN(303).
 type ConsumeTimeSpanHeader struct {
 	Topic string `rmq:"topic,required" names:"topic"`

@@ -19,11 +19,7 @@ import (
 // maxSilence is how long a topic may receive nothing before it counts as idle.
 const maxSilence = time.Minute
 
-// Starved lists the topics that have never received a message, although consumers have been connected for MessageAge.
-func (s *Snapshot) Starved() i18n.List {
-	return namesWhere(s.Topics, func(t *Topic) (string, bool) { return t.Name, s.isStarved(t) })
-}
-
+// isStarved reports whether a topic has never received a message, although consumers have been connected for MessageAge.
 func (s *Snapshot) isStarved(t *Topic) bool {
 	waits := func(r *Reading) bool {
 		return r.Group.Online != nil && !r.Group.Broadcasts() && millis(r.Group.seen.ConnectedMs) >= s.limits.MessageAge
