@@ -34,6 +34,29 @@ func TestADamagedMessageIsCountedAsLost(t *testing.T) {
 	})
 }
 
+func TestAnOriginalThatIsDamagedAfterItsCopyIsNotLost(t *testing.T) {
+	for _, bodies := range [][]string{{"before", "amount=1"}, {"amount=1"}} {
+		t.Run(bodies[0], func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				hz, sh := w.region("hz", 1), w.region("sh", 1)
+				r := w.route(hz, sh)
+				waitSync()
+				for _, body := range bodies {
+					hz.put(orders, 0, body, "")
+				}
+				waitSync()
+				r.kill()
+				require.NoError(w, faultydisk.FlipBit(hz.disk, "/store/commitlog", "amount=1"))
+				r.start()
+				hz.put(orders, 0, "later", "")
+				waitSync()
+				require.Equal(w, append(bodies, "later"), sh.bodies(0))
+				require.Zero(w, r.metric("lost_total", "hz_sh"))
+			})
+		})
+	}
+}
+
 // A Broker of Apache RocketMQ delivers a damaged body.
 func TestADamagedBodyInAPullResponseIsLeftOut(t *testing.T) {
 	var response []byte

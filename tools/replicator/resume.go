@@ -5,7 +5,11 @@
 
 package replicator
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"errors"
+)
 
 // searchMessages is how many messages beyond the expected offset are searched for a copy.
 const searchMessages = 10_000
@@ -109,25 +113,42 @@ func (qc *queueCopier) findCopy(ctx context.Context, source, target *queueConn, 
 		}
 	}
 	originals := originals{budget: &qc.route.budget, queue: source, bounds: bounds}
+	var unchecked *entry // the newest copy whose original is unreadable; it counts unless an older copy shows that the source has diverged
+	accept := func(m *entry) {
+		s.after, s.copy = position{m.originOffset + 1, m.fingerprint}, position{m.offset + 1, m.fingerprint}
+	}
 	check := func(m entry) (bool, error) {
 		if m.origin != qc.origin || m.resent {
 			return true, nil
 		}
 		s.floor = min(s.floor, m.offset)
 		same, err := originals.match(ctx, m)
+		if errors.Is(err, errNoOriginal) {
+			unchecked = cmp.Or(unchecked, new(m))
+			return true, nil
+		}
 		if !same {
+			unchecked = nil
 			s.orphans, s.divergesAt = s.orphans+1, min(s.divergesAt, m.originOffset)
 			return true, err
 		}
-		s.after, s.copy = position{m.originOffset + 1, m.fingerprint}, position{m.offset + 1, m.fingerprint}
+		accept(&m)
 		return false, nil
 	}
-	err = qc.route.budget.backward(ctx, target, offsetRange{max(all.first, lowest), all.end}, check)
+	search := func(in offsetRange) error {
+		unchecked = nil
+		err := qc.route.budget.backward(ctx, target, in, check)
+		if unchecked != nil {
+			accept(unchecked)
+		}
+		return err
+	}
+	err = search(offsetRange{max(all.first, lowest), all.end})
 	if err == nil && s.after.Offset == 0 && !s.noState && qc.safe.Before == 0 && bounds.end > 0 {
 		// No recent copy has an original, and the source's checkpoint may be lost or predate the topic. Search further back
 		// for a copy to confirm it.
 		above := s
-		err = qc.route.budget.backward(ctx, target, offsetRange{max(all.first, lowest-searchMessages), lowest}, check)
+		err = search(offsetRange{max(all.first, lowest-searchMessages), lowest})
 		if s.orphans == above.orphans && s.after.Offset <= qc.safe.Offset {
 			above.older = s.after.Offset
 			s = above
@@ -137,7 +158,7 @@ func (qc *queueCopier) findCopy(ctx context.Context, source, target *queueConn, 
 	}
 	// If the source has lost durable messages, search the rest of the target queue.
 	if err == nil && s.after.Offset == 0 && s.divergesAt < qc.safe.Offset && bounds.end > 0 {
-		err = qc.route.budget.backward(ctx, target, offsetRange{all.first, lowest}, check)
+		err = search(offsetRange{all.first, lowest})
 	}
 	return s, err
 }
@@ -172,6 +193,9 @@ type originals struct {
 	entries map[int64]entry // the source messages last read, by offset
 }
 
+// errNoOriginal means that the source has a damaged record or a gap at the offset of a copy's original.
+var errNoOriginal = errors.New("the original is unreadable")
+
 func (o *originals) match(ctx context.Context, m entry) (bool, error) {
 	switch at := m.originOffset; {
 	case at < o.bounds.first:
@@ -191,5 +215,9 @@ func (o *originals) match(ctx context.Context, m entry) (bool, error) {
 			return false, err
 		}
 	}
-	return o.entries[m.originOffset].fingerprint == m.fingerprint, nil
+	original, ok := o.entries[m.originOffset]
+	if !ok {
+		return false, errNoOriginal
+	}
+	return original.fingerprint == m.fingerprint, nil
 }
