@@ -172,7 +172,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	} else if err != nil {
 		return b.failPull(c, h, result, err)
 	}
-	result.NextBeginOffset, result.MinOffset, result.MaxOffset = batch.NextOffset, batch.MinOffset, batch.MaxOffset
+	result.NextBeginOffset, result.MinOffset, result.MaxOffset, result.Unreadable = batch.NextOffset, batch.MinOffset, batch.MaxOffset, batch.Unreadable
 	b.positions.NotePull(c.PeerID(), h)
 	b.recordPull(c, h, batch, match, p.first, client.ClientID != "")
 	b.commitWithPull(h, p)

@@ -83,6 +83,9 @@ func (b *Broker) messagesByKey(h *protocol.QueryMessageHeader, unique, unconfirm
 	var body []byte
 	for _, phyOffset := range found {
 		rec, err := b.store.Record(phyOffset)
+		if damaged, ok := errors.AsType[*store.DamagedError](err); ok && isIndexedAs(damaged.Header, h.Topic, key) {
+			result.Damaged = damaged.Error()
+		}
 		if errors.Is(err, store.ErrNotFound) {
 			continue // the message is damaged, or its commit log segment has been deleted
 		}
@@ -103,15 +106,25 @@ func (b *Broker) messagesByKey(h *protocol.QueryMessageHeader, unique, unconfirm
 	return body, nil
 }
 
+// isIndexedAs reports whether an index hit is more than a hash collision.
+func isIndexedAs(m *message.Message, topic, key string) bool {
+	id, _ := m.Property(message.PropUniqKey)
+	return m.Topic == topic && (key == id || key == store.TagKeyPrefix+m.Tags() || slices.Contains(strings.Split(m.Keys(), message.KeySeparator), key))
+}
+
 // noRecord is the prefix of Java's remark for a commit log offset without a message.
 const noRecord = "can not find message by the offset, "
 
-func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.Empty, error) {
+func (b *Broker) viewMessage(_ context.Context, c *remoting.Call, h *protocol.ViewMessageHeader) (*protocol.ViewMessageResult, error) {
 	read := b.store.VerifiedRecord
 	if h.Raw {
 		read = b.store.VerifiedRawRecord
 	}
 	rec, err := read(h.PhyOffset)
+	if damaged, ok := errors.AsType[*store.DamagedError](err); ok {
+		c.SetStatus(protocol.SystemError, damaged.Error())
+		return &protocol.ViewMessageResult{Damaged: damaged.Error()}, nil
+	}
 	if isMissing(err) || (err == nil && b.hasExpired(rec)) {
 		return nil, cmp.Or(b.checkRejoined(c.Request().Code), b.missingMessage(c.Request(), noRecord, h.PhyOffset))
 	}

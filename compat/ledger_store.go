@@ -46,7 +46,8 @@ var storeLedger = []Entry{
 	{"store-damage-refused", "store", Deliberate, "After a crash, corruption in the flushed part of the commit log fails the startup, with the file and offset. Apache RocketMQ truncates the commit log there.", "Acknowledged messages must not be dropped silently. `rocketd store repair --cut` truncates on request.", nil},
 	{"store-body-crc", "store", Deliberate,
 		"A message whose body does not match its CRC is never delivered or copied. Pulls, pops and queries by key skip it, requests for " +
-			"its offset or message ID fail, and it is reported as unreadable. Apache RocketMQ verifies the CRC only during recovery, " +
+			"its offset or message ID fail, and it is reported as unreadable. Only then does a response have the field rocketdUnreadable " +
+			"or rocketdDamaged. Apache RocketMQ verifies the CRC only during recovery, " +
 			"delivers the altered body, and gives copies a new CRC.",
 		"A consumer cannot tell an altered body from the one that was sent.", nil},
 	{"store-wrong-unit", "store", Deliberate, "A consume queue entry that does not point to its record is rebuilt from the commit log during the pull, or skipped if the record is lost. Apache RocketMQ returns whatever bytes it finds.", "Consumers must never get wrong data.", nil},

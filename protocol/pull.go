@@ -58,4 +58,6 @@ type PullResult struct {
 	TopicSysFlag         *int32 `rmq:"topicSysFlag"`
 	GroupSysFlag         *int32 `rmq:"groupSysFlag"`
 	ForbiddenType        *int32 `rmq:"forbiddenType"`
+	// Unreadable is how many damaged records the Broker has skipped, from the requested offset on.
+	Unreadable int64 `rmq:"rocketdUnreadable,omitempty"`
 }

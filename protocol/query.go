@@ -20,12 +20,19 @@ type QueryMessageHeader struct {
 type QueryMessageResult struct {
 	IndexLastUpdateTimestampMs int64 `rmq:"indexLastUpdateTimestamp"`
 	IndexLastUpdatePhyOffset   int64 `rmq:"indexLastUpdatePhyoffset"`
+	// Damaged describes a matching record that is left out, because it is damaged.
+	Damaged string `rmq:"rocketdDamaged,omitempty"`
 }
 
-// ViewMessageHeader requests the message at a commit log offset. The response has no header.
+// ViewMessageHeader requests the message at a commit log offset.
 type ViewMessageHeader struct {
 	Topic     string `rmq:"topic,omitempty" names:"topic"`
 	PhyOffset int64  `rmq:"offset,required"`
 	// Raw requests the record even if its body is damaged. A slave compares it with its own copy.
 	Raw bool `rmq:"rocketdRaw,omitempty"`
+}
+
+// ViewMessageResult is the header of the error response for a damaged record. Other responses have no header.
+type ViewMessageResult struct {
+	Damaged string `rmq:"rocketdDamaged,omitempty"` // describes the record
 }

@@ -6,6 +6,7 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -57,11 +58,13 @@ func (a *Admin) Send(addr string, req *protocol.Command) (*protocol.Command, err
 	return resp, nil
 }
 
-// CallBroker sends a request to a Broker. A response code other than Success becomes an MQBrokerException.
+// CallBroker sends a request to a Broker. A response code other than Success becomes an MQBrokerException, or an
+// ErrUnreadable if a damaged record is the cause.
 func (a *Admin) CallBroker(addr string, req *protocol.Command) (*protocol.Command, error) {
-	resp, err := rpc.Check(a.Send(addr, req))
+	response, err := a.Send(addr, req)
+	resp, err := rpc.Check(response, err)
 	if rejected, ok := errors.AsType[*protocol.Error](err); ok {
-		err = BrokerFailure(&protocol.Command{Code: rejected.Code, Remark: rejected.Remark}, addr)
+		err = cmp.Or(damageIn(response), BrokerFailure(&protocol.Command{Code: rejected.Code, Remark: rejected.Remark}, addr))
 	}
 	return resp, err
 }

@@ -8,6 +8,7 @@
 package adminclient
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -75,7 +76,8 @@ func ClientCode(code int32, text string, err error) error {
 	return CodedFailure(code, text)
 }
 
-// QueryAt returns the matching messages on one Broker. No match is not an error.
+// QueryAt returns the matching messages on one Broker. No match is not an error. If one is damaged, it returns the others
+// and an ErrUnreadable.
 func (a *Admin) QueryAt(at Holder, q Query) ([]*Message, error) {
 	header := protocol.QueryMessageHeader{Topic: q.Topic, Key: q.Key, MaxNum: q.Most, BeginTimestampMs: q.FromMs, EndTimestampMs: q.ToMs, IndexType: q.Kind, LastKey: q.After}
 	isLMQ := strings.HasPrefix(q.Topic, message.LMQPrefix)
@@ -94,7 +96,7 @@ func (a *Admin) QueryAt(at Holder, q Query) ([]*Message, error) {
 		return nil, err
 	}
 	found, err := a.readMessages(resp.Body, at)
-	return slices.DeleteFunc(found, func(m *Message) bool { return !q.matches(m, isLMQ) }), err
+	return slices.DeleteFunc(found, func(m *Message) bool { return !q.matches(m, isLMQ) }), cmp.Or(err, damageIn(resp))
 }
 
 // matches filters out index hits that are only hash collisions.

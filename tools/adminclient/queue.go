@@ -7,6 +7,7 @@ package adminclient
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 
 	"rocketd/protocol"
@@ -25,6 +26,7 @@ type Pulled struct {
 	Status     string
 	NextOffset int64
 	Messages   []*Message
+	Skipped    error // names the damaged records that precede Messages, if any; wraps ErrUnreadable
 }
 
 // QueryOffset sends a request to a Broker and returns the "offset" field of the response.
@@ -100,6 +102,9 @@ func (a *Admin) Pull(addr string, mq protocol.MessageQueue, r Reading) (*Pulled,
 		return nil, err
 	}
 	result := &Pulled{Status: status, NextOffset: header.NextBeginOffset}
+	if header.Unreadable > 0 {
+		result.Skipped = errSkipped(mq, r.Offset, header.Unreadable)
+	}
 	if resp.Code == protocol.Success {
 		if result.Messages, err = a.readMessages(resp.Body, Holder{mq.BrokerName, addr}); err != nil {
 			return nil, err
@@ -134,19 +139,29 @@ func (a *Admin) TopicStatsAt(addr, topic string) (*protocol.TopicStats, error) {
 	return Decode[protocol.TopicStats](a.CallBroker(addr, Request(protocol.GetTopicStatsInfo, protocol.TopicStatsHeader{Topic: topic})))
 }
 
-// Read calls each for the messages from offset from up to, but excluding, end, until each returns false.
+// Read calls each for the messages from offset from up to, but excluding, end, until each returns false. It skips damaged ones.
 func (a *Admin) Read(addr string, mq protocol.MessageQueue, from, end int64, each func(*Message) bool) error {
+	if err := a.ReadAll(addr, mq, from, end, each); !errors.Is(err, ErrUnreadable) {
+		return err
+	}
+	return nil
+}
+
+// ReadAll is like Read, but ends with an ErrUnreadable if it has skipped a damaged message.
+func (a *Admin) ReadAll(addr string, mq protocol.MessageQueue, from, end int64, each func(*Message) bool) error {
+	var skipped error
 	for from < end {
 		got, err := a.Pull(addr, mq, Reading{Subscription: protocol.SubscribeAll, Offset: from, Most: int32(min(end-from, PullBatch))})
 		if err != nil || got.NextOffset <= from {
-			return err
+			return cmp.Or(err, skipped)
 		}
+		skipped = cmp.Or(skipped, got.Skipped)
 		for _, m := range got.Messages {
 			if m.QueueOffset >= end || !each(m) {
-				return nil
+				return skipped
 			}
 		}
 		from = got.NextOffset
 	}
-	return nil
+	return skipped
 }

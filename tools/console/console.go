@@ -200,8 +200,9 @@ type request struct {
 	cluster *doctor.Snapshot
 	rates   *clusterRates
 
-	mu       sync.Mutex
-	failures []string // errors of Brokers whose data is missing from the page
+	mu         sync.Mutex
+	failures   []string // errors of Brokers whose data is missing from the page
+	unreadable error    // the first failure that is about a damaged message
 }
 
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -300,6 +301,9 @@ func (rq *request) failed(broker string, err error) bool {
 	failure := i18n.English.Text(broker) + ": " + i18n.English.Text(err)
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
+	if errors.Is(err, adminclient.ErrUnreadable) {
+		rq.unreadable = cmp.Or(rq.unreadable, err)
+	}
 	if len(rq.failures) < maxFailures && !slices.Contains(rq.failures, failure) {
 		rq.failures = append(rq.failures, failure)
 	}

@@ -99,7 +99,7 @@ func (e *export) addMatches(c criteria, ranges []*queueRange) {
 	s := &scanner{request: e.request}
 	adminclient.Each(ranges, func(_ int, r *queueRange) { s.narrow(r, c.fromMs, c.toMs) })
 	for _, r := range ranges {
-		e.failed(r.mq.BrokerName, e.Read(r.addr, r.mq, r.from, r.end, func(m *adminclient.Message) bool {
+		e.failed(r.mq.BrokerName, e.ReadAll(r.addr, r.mq, r.from, r.end, func(m *adminclient.Message) bool {
 			if e.matches(c, m) {
 				e.add(m)
 			}
@@ -110,6 +110,9 @@ func (e *export) addMatches(c criteria, ranges []*queueRange) {
 
 // finish sends the file, or fails if messages are missing, because the file could not show that it is incomplete.
 func (e *export) finish(name string, incomplete bool) (*page, error) {
+	if e.unreadable != nil {
+		return nil, reject(http.StatusConflict, i18n.T("Export failed: {1}. Choose a time range without it, or use mqadmin printMsg.", e.unreadable))
+	}
 	if e.failUnknownBrokers(); incomplete || len(e.failures) > 0 || e.full() {
 		return nil, reject(http.StatusConflict, i18n.T(
 			"Export failed: some messages cannot be read within {1}, or they exceed {2} messages or {3}. Narrow the filter, or use mqadmin printMsg.",

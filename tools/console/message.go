@@ -6,6 +6,8 @@ package console
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -35,6 +37,9 @@ func errNoMessage() error {
 // messageByID finds a message by its offset message ID.
 func (rq *request) messageByID(broker, topic, id string) (*adminclient.Message, error) {
 	m, err := messagetrack.ByOffsetID(&rq.Admin, rq.cluster, broker, topic, id)
+	if errors.Is(err, adminclient.ErrUnreadable) { // its text names a topic that the viewer may have no permission for
+		return nil, fmt.Errorf("the message %s is %w: its body does not match its CRC", id, adminclient.ErrUnreadable)
+	}
 	if m == nil {
 		return nil, cmp.Or(err, errNoMessage())
 	}
@@ -42,7 +47,7 @@ func (rq *request) messageByID(broker, topic, id string) (*adminclient.Message, 
 }
 
 func (rq *request) messageIn(addr string, mq protocol.MessageQueue, offset int64) (found *adminclient.Message, err error) {
-	err = rq.Read(addr, mq, offset, offset+1, func(m *adminclient.Message) bool { found = m; return false })
+	err = rq.ReadAll(addr, mq, offset, offset+1, func(m *adminclient.Message) bool { found = m; return false })
 	if err == nil && found == nil {
 		err = errNoMessage()
 	}
@@ -65,6 +70,9 @@ func (rq *request) message() (*page, error) {
 	m, err := rq.formMessage()
 	if err != nil && rq.form.Has("id") && !rq.form.Has("broker") { // the ID may be a client-generated one
 		return rq.seeOther(pageURL("search", "q", rq.form.Get("id")))
+	}
+	if errors.Is(err, adminclient.ErrUnreadable) {
+		return nil, reject(http.StatusConflict, i18n.T("The message is unreadable: its record is damaged, and fails the Broker's CRC check."))
 	}
 	if err != nil {
 		return nil, err

@@ -73,8 +73,8 @@ func startServers(t *testing.T, options ...rmqtest.Option) *rmqtest.Server {
 	return testparts.StartOn(t, testparts.Network{Listen: bubble.Listen, Dial: bubble.Dial}, options).(*rmqtest.Server)
 }
 
-func newShop(t *testing.T) *shop {
-	s := &shop{Server: startServers(t, rmqtest.Config("brokerName", "a")), t: t}
+func newShop(t *testing.T, options ...rmqtest.Option) *shop {
+	s := &shop{Server: startServers(t, append(options, rmqtest.Config("brokerName", "a"))...), t: t}
 	s.console = New(web.DefaultConsoleConfig(), Deps{Broker: withNameServer{addr: s.NamesrvAddr()}, Cluster: "DefaultCluster", Clock: clockwork.NewRealClock(), Timeout: time.Minute})
 	if bubble.Active() {
 		require.NoError(t, s.console.client.Close())

@@ -7,6 +7,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -124,7 +125,7 @@ func (s *scanner) fill(queue int, count int64) {
 		} else {
 			r.from = end
 		}
-		err := s.Read(r.addr, r.mq, from, end, func(m *adminclient.Message) bool {
+		err := s.ReadAll(r.addr, r.mq, from, end, func(m *adminclient.Message) bool {
 			entry := scanned{scanPosition: scanPosition{m.StoreTimestampMs, int64(queue), m.QueueOffset}}
 			if s.last != nil && s.last.queue != entry.queue && s.direction*entry.compare(*s.last) <= 0 {
 				return true // skip: already listed on an earlier page
@@ -135,7 +136,7 @@ func (s *scanner) fill(queue int, count int64) {
 			r.buffer = append(r.buffer, entry)
 			return true
 		})
-		if s.failed(r.mq.BrokerName, err) {
+		if s.failed(r.mq.BrokerName, err) && !errors.Is(err, adminclient.ErrUnreadable) {
 			r.end = r.from
 		}
 		count = adminclient.PullBatch

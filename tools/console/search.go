@@ -7,6 +7,7 @@ package console
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -245,6 +246,9 @@ func (rq *request) queryIndex(w criteria, each func(*adminclient.Message)) secti
 	h := &hits{rows: map[string]hit{}, each: each}
 	if m, err := rq.messageByID("", "", w.key); err == nil {
 		rq.addHit(h, m)
+		return h.table()
+	} else if errors.Is(err, adminclient.ErrUnreadable) {
+		rq.failed("Broker", err)
 		return h.table()
 	}
 	topics, keys := rq.topicsToSearch(w), strings.Split(w.key, message.KeySeparator) // each key is indexed separately

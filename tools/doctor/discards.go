@@ -6,6 +6,7 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -23,10 +24,11 @@ const discardCriticalFor = time.Hour
 
 // Discards sums the discards with one topic, group and cause over all Brokers. Without a topic they are those of one Broker.
 type Discards struct {
-	diagnostics.Discard           // Client and Remark are those of the most recent discard
-	Broker              string    // the Broker of the most recent discard
-	MessageID           string    // of a recently discarded message, if known
-	First, Last         time.Time // when the first and the most recent message were discarded
+	diagnostics.Discard                   // Client and Remark are those of the most recent discard
+	Broker              string            // the Broker of the most recent discard
+	MessageID           string            // of a recently discarded message, if known
+	Place               diagnostics.Place // of the most recent discard, if known
+	First, Last         time.Time         // when the first and the most recent message were discarded
 
 	group *Group // nil if Group is empty or unknown
 }
@@ -50,9 +52,9 @@ func (s *Snapshot) sumByCause(of func(*diagnostics.BrokerReport) []diagnostics.D
 			sum := cmp.Or(sums[key], &Discards{group: s.groups[d.Group]})
 			d.Count += sum.Count
 			if last := s.ago(d.LastMs); last.After(sum.Last) {
-				sum.Discard, sum.Broker, sum.Last = d.Discard, b.Name, last
+				sum.Discard, sum.Broker, sum.Last, sum.Place = d.Discard, b.Name, last, diagnostics.Place{}
 				if n := len(d.Places); n > 0 {
-					sum.MessageID = d.Places[n-1].MessageID
+					sum.MessageID, sum.Place = d.Places[n-1].MessageID, d.Places[n-1]
 				}
 			}
 			sums[key], sum.Count, sum.First = sum, d.Count, earliest(sum.First, s.ago(d.FirstMs))
@@ -132,6 +134,14 @@ func (d Discards) evidence() i18n.Phrase {
 	return d.withOrigin(evidence)
 }
 
+// offsetsOf returns a place's only offset, or its first and last.
+func offsetsOf(at diagnostics.Place) string {
+	if at.End == at.From+1 {
+		return strconv.FormatInt(at.From, 10)
+	}
+	return fmt.Sprintf("%d-%d", at.From, at.End-1)
+}
+
 func (d Discards) withOrigin(evidence i18n.Phrase) i18n.Phrase {
 	if d.Client != "" {
 		evidence = i18n.T("{1} Client: {2}.", evidence, d.Client)
@@ -161,7 +171,11 @@ func (d Discards) explain(f *Finding) {
 		f.What, f.Remedy, f.Page = i18n.T("has lost delayed or scheduled messages"), resendScheduled, "waiting"
 	case diagnostics.CauseUnreadable:
 		f.What = i18n.T("{1} unreadable {1|message was|messages were} skipped", d.Count)
-		f.Remedy = i18n.T("Check the Broker's disk, and run rocketd store check. A replica or backup may have the messages.")
+		f.Remedy = i18n.T(
+			"Check the Broker's disk, and send the messages again; a replica or backup may have them. Do not run store repair --cut: it drops all later messages.")
+		if at := d.Place; at.End > at.From {
+			f.Evidence = i18n.T("{1} Queue: {2}. Offset: {3}.", f.Evidence, fmt.Sprint(at.QueueID), offsetsOf(at))
+		}
 	case diagnostics.CauseClientSkip:
 		f.Level, f.What = Warning, i18n.T("a consumer skipped {1} {1|message|messages} that the group never received", d.Count)
 		f.Remedy = i18n.T("Check where the application seeks or commits offsets. Reset the offset to consume the messages.")

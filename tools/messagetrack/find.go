@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -109,6 +110,10 @@ func (t *Tracer) mayRead(topic string) bool {
 // search returns the matching records, oldest first, and the number of topics that it has searched.
 func (t *Tracer) search(q Query) (found []*adminclient.Message, searched int, notes []i18n.Phrase) {
 	m, err := ByOffsetID(&t.Admin, t.Cluster, "", "", q.ID)
+	if errors.Is(err, adminclient.ErrUnreadable) { // its text names a topic that the user may have no permission for
+		t.damage.Store(new(i18n.T("Offset message ID: {1}.", q.ID)))
+		return nil, 1, nil
+	}
 	if _, broker, _ := parseOffsetID(t.Cluster, q.ID); !t.failed(broker, err) && m != nil && t.mayRead(RealTopic(m)) {
 		return []*adminclient.Message{m}, 1, nil
 	}
@@ -229,6 +234,11 @@ func (t *Tracer) missing(q Query, searched int, elsewhere []*adminclient.Message
 			}
 		}
 		sends = append(b.rejectedSends(q.Topic, reporters), sends...)
+	}
+	if damage := t.damage.Load(); damage != nil {
+		o = outcome(Unreadable, doctor.Critical, i18n.T("The message is unreadable: its record is damaged, and fails the Broker's CRC check."), *damage)
+		o.add(i18n.T("A group that had not received the message before the damage skips it."))
+		return o
 	}
 	if t.incomplete.Load() && !o.Uncertain {
 		o.addCaveat(i18n.T("Some queries have failed, so the message may exist."))

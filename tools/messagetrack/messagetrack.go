@@ -9,6 +9,7 @@ package messagetrack
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -116,7 +117,8 @@ type Deps struct {
 type Tracer struct {
 	Deps
 	brokers    map[string]func() *brokerState
-	incomplete atomic.Bool // a query has failed
+	incomplete atomic.Bool                 // a query has failed
+	damage     atomic.Pointer[i18n.Phrase] // names a damaged record that a query has found
 
 	mu         sync.Mutex // serializes the queries to consumers: concurrent ones can block a Java client that is in several groups
 	members    map[string][]member
@@ -136,6 +138,9 @@ func New(d Deps) *Tracer {
 func (t *Tracer) allowed(need protocol.Need) bool { return t.Allowed == nil || t.Allowed(need) }
 
 func (t *Tracer) failed(broker string, err error) bool {
+	if errors.Is(err, adminclient.ErrUnreadable) {
+		t.damage.Store(new(i18n.T("{1} reports that {2}.", broker, err)))
+	}
 	if err != nil {
 		t.incomplete.Store(true)
 		t.Failed(broker, err)

@@ -58,6 +58,7 @@ type shop struct {
 
 	startBroker func(name, ip string)
 	stopLast    func() // stops the server that was started last
+	disk        vfs.FS // of the Broker that was started last
 
 	// These change what the Tracer receives from the Broker.
 	discards []diagnostics.Discarded
@@ -93,7 +94,8 @@ func withShop(t *testing.T, configure func(*broker.Config), test func(s *shop)) 
 			if configure != nil {
 				configure(&cfg)
 			}
-			run(broker.New(cfg, broker.Deps{FS: vfs.NewMem(), Log: zerolog.Nop(), Listen: s.network.Listen, Dial: s.network.Dial, Host: broker.Host{Name: name, IP: ip}}))
+			s.disk = vfs.NewMem()
+			run(broker.New(cfg, broker.Deps{FS: s.disk, Log: zerolog.Nop(), Listen: s.network.Listen, Dial: s.network.Dial, Host: broker.Host{Name: name, IP: ip}}))
 			synctest.Wait()
 		}
 		s.startBroker("a", "10.0.0.1")

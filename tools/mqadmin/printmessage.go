@@ -106,6 +106,9 @@ func (c *scan) queue(mq protocol.MessageQueue, from, to int64, printStatus bool)
 			c.fail(err)
 			return true
 		}
+		if got.Skipped != nil {
+			c.fail(got.Skipped)
+		}
 		progress.NextOffset = got.NextOffset
 		if len(got.Messages) > 0 {
 			c.printf("%s", c.heading)

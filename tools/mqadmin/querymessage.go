@@ -253,6 +253,13 @@ func queryMsgByOffset(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
+	if pulled.Skipped != nil {
+		return pulled.Skipped
+	}
+	// At a gap, the Broker returns the next message. That of a light queue has the offset in its parent topic.
+	if len(pulled.Messages) > 0 && pulled.Messages[0].Topic == o.text("t") && pulled.Messages[0].QueueOffset > offset {
+		pulled.Messages = nil
+	}
 	if len(pulled.Messages) == 0 {
 		s.fail(fmt.Errorf("there is no message at offset %d of queue %d at %s", offset, queue, o.text("b")))
 	}
