@@ -44,7 +44,7 @@ func (b *Broker) recordPull(c *remoting.Call, h *protocol.PullHeader, batch pull
 	previous := b.offsets.SwapPull(h.ConsumerGroup, h.Topic, h.QueueID, batch.NextOffset)
 	b.accounting.Pulled(c, h, accounting.Pull{
 		Batch: batch.Batch, Previous: previous, Dropped: batch.dropped,
-		HasFilter: match.tags != nil || match.record != nil, First: first, Broadcasts: broadcasts,
+		HasFilter: match.tags != nil || match.record != nil || batch.foreign, First: first, Broadcasts: broadcasts,
 	})
 }
 

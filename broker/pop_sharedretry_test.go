@@ -6,6 +6,7 @@ package broker
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -82,7 +83,7 @@ func TestRetriesThatNameNoFittingGroupReachBothGroups(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		m := newSharedRetryModel(t)
 		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, ""), "unnamed")
-		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "properties="+props("ORIGIN_GROUP=sho")), "left over")
+		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CONSOLE properties="+props("ORIGIN_GROUP=sho")), "left over")
 		require.Equal(t, []string{"unnamed", "left over"}, m.popAs("shop", "order_paid", ""))
 		require.Equal(t, []string{"unnamed", "left over"}, m.popAs("shop_order", "paid", ""))
 	})
@@ -108,9 +109,9 @@ func TestManyRetriesOfAnotherGroupDoNotBlockAReader(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		m := newSharedRetryModel(t)
 		for range 1000 {
-			m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "properties="+props("ORIGIN_GROUP=shop")), "secret")
+			m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CONSOLE properties="+props("ORIGIN_GROUP=shop")), "secret")
 		}
-		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "properties="+props("ORIGIN_GROUP=shop_order")), "own")
+		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CONSOLE properties="+props("ORIGIN_GROUP=shop_order")), "own")
 		require.Equal(t, []string{"own"}, m.peekAs("shop_order", "paid"))
 		require.Equal(t, []string{"own"}, m.popAs("shop_order", "paid", "pollTime=30000"))
 		require.Empty(t, discardCounts(m.b.Broker))
@@ -124,9 +125,62 @@ func TestAHoldingGroupIsNotHeldAtARetryOfAnotherGroup(t *testing.T) {
 		require.Empty(t, m.popAs("shop_order", "paid", "expType=TAG exp=A"))
 		require.Empty(t, m.popAs("shop_order", "paid", "expType=TAG exp=B"))
 		m.pass(time.Second)
-		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "properties="+props("ORIGIN_GROUP=shop TAGS=B")), "secret")
-		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "properties="+props("ORIGIN_GROUP=shop_order TAGS=A")), "own")
+		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CONSOLE properties="+props("ORIGIN_GROUP=shop TAGS=B")), "secret")
+		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CONSOLE properties="+props("ORIGIN_GROUP=shop_order TAGS=A")), "own")
 		require.Equal(t, []string{"own"}, m.popAs("shop_order", "paid", "expType=TAG exp=A"))
 		require.Empty(t, discardCounts(m.b.Broker))
 	})
+}
+
+// pullAs pulls the shared retry topic from its start, and returns the bodies.
+func (m *popModel) pullAs(group string) []string {
+	return bodiesOf(m.t, m.call(protocol.PullMessage, pullFields(sharedRetry, 0, "consumerGroup="+group), "").Body)
+}
+
+func TestAPullDeliversOnlyItsOwnGroupsRetries(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		m := newSharedRetryModel(t)
+		for group, topic := range map[string]string{"shop": "order_paid", "shop_order": "paid"} {
+			m.mustCall(protocol.SendMessage, sendFields(topic, ""), "secret")
+			require.Equal(t, []string{"secret"}, m.popAs(group, topic, ""))
+		}
+		m.awaitRetries()
+		passed := m.call(protocol.PullMessage, pullFields(sharedRetry, 0, "consumerGroup=shop_order_paid sysFlag=5"), "")
+		require.Empty(t, bodiesOf(t, passed.Body))
+		require.EqualValues(t, protocol.PullRetryImmediately, passed.Code)
+		require.EqualValues(t, 2, number(t, passed, "nextBeginOffset"))
+		require.Empty(t, discardCounts(m.b.Broker))
+
+		m.mustCall(protocol.SendMessage, sendFields(sharedRetry, "producerGroup=CLIENT_INNER_PRODUCER properties="+props("DELAY=1")), "own")
+		var clock sync.WaitGroup
+		clock.Go(func() { m.clock.Advance(10 * time.Second) }) // waits until the pull is parked
+		woken := m.mustCall(protocol.PullMessage, pullFields(sharedRetry, 2, "consumerGroup=shop_order_paid sysFlag=6"), "")
+		clock.Wait()
+		require.Equal(t, []string{"own"}, bodiesOf(t, woken.Body))
+		require.Equal(t, []string{"secret", "secret", "own"}, m.pullAs("TOOLS_CONSUMER"))
+	})
+}
+
+func TestWhoGetsASendToASharedRetryTopicThatNamesThePopGroup(t *testing.T) {
+	for name, c := range map[string]struct {
+		sender, more   string
+		pulled, popped int
+	}{
+		"a consumer's own send":            {"producerGroup=CLIENT_INNER_PRODUCER", "DELAY=1", 1, 0},
+		"an application":                   {"producerGroup=P", "", 1, 1},
+		"the console":                      {"producerGroup=CONSOLE", "", 0, 1},
+		"a forward":                        {"producerGroup=P awaitDisk=true", "", 0, 1},
+		"a forward by Java":                {"producerGroup=InnerProducerGroup_b_0", "", 0, 1},
+		"a send-back that Java has stored": {"producerGroup=InnerProducerGroup_b_0", "DELAY=1", 1, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				m := newSharedRetryModel(t)
+				m.mustCall(protocol.SendMessage, sendFields(sharedRetry, c.sender+" properties="+props("ORIGIN_GROUP=shop "+c.more)), "retry")
+				m.awaitRetries()
+				require.Len(t, m.pullAs("shop_order_paid"), c.pulled)
+				require.Len(t, m.popAs("shop", "order_paid", ""), c.popped)
+			})
+		})
+	}
 }

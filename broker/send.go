@@ -238,6 +238,8 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 			b.stats.Dead(h.Topic, h.ProducerGroup)
 			m.Topic, m.QueueID = topic.TopicName, 0
 			p = readProps(message.SetProperty(p.text, message.PropDelay, "-1"))
+		} else {
+			p.text = withRetryOwner(c.Request(), h, p.text)
 		}
 		origin, _ := message.Property(p.text, message.PropRetryTopic)
 		b.accounting.Resent(h.Topic[len(message.RetryPrefix):], origin, m.Topic)

@@ -14,8 +14,10 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"strings"
 
 	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
@@ -146,7 +148,7 @@ func (b *Broker) retryOrDLQMessage(m *message.Message, retry *protocol.TopicConf
 		back.SetProperty(message.PropDelay, "0")
 		return back, nil
 	}
-	if message.MayShareRetryTopic(retry.TopicName, h.Group) { // or another group's pops would deliver it too
+	if message.MayShareRetryTopic(retry.TopicName, h.Group) { // or another group would deliver it too
 		back.SetProperty(message.PropOriginGroup, h.Group)
 	}
 	level := h.DelayLevel
@@ -158,6 +160,21 @@ func (b *Broker) retryOrDLQMessage(m *message.Message, retry *protocol.TopicConf
 		b.scheduleByLevel(back, level, true)
 	}
 	return back, nil
+}
+
+// withRetryOwner corrects the ORIGIN_GROUP of a send to a shared retry topic. Clients copy it from an earlier retry, where it can
+// name another group of this topic, so that the right group would pass the message.
+func withRetryOwner(req *protocol.Command, h *protocol.SendHeader, properties string) string {
+	group, sender := h.Topic[len(message.RetryPrefix):], h.ProducerGroup
+	switch {
+	case !message.MayShareRetryTopic(h.Topic, group):
+		return properties
+	case sender == message.ClientInnerProducer: // a consumer sends to its own group
+		return message.SetProperty(properties, message.PropOriginGroup, group)
+	case sender == message.ConsoleProducer, strings.HasPrefix(sender, message.BrokerProducerPrefix), replication.IsForwarded(req):
+		return properties
+	}
+	return message.RemoveProperty(properties, message.PropOriginGroup) // another producer may mean any of the groups
 }
 
 // isDeadLetter reports whether a message sent to a retry topic goes to the DLQ: after too many retries, and always if

@@ -53,6 +53,7 @@ func (b *Broker) groupHolds(name string) bool {
 type pulledBatch struct {
 	*store.Batch
 	held    bool // the message at the requested offset must wait for another member
+	foreign bool // the read passed retries of another group
 	dropped int  // how many of the messages the client will filter out
 }
 
@@ -62,16 +63,16 @@ func (b *Broker) readForPull(peer uint64, h *protocol.PullHeader, holds bool, su
 		sub = nil // it is the group's, and may be another member's
 	}
 	guard := b.subscriptions.Guard(h.ConsumerGroup, h.Topic, peer, holds, sub)
-	if guard == nil {
-		batch, err := b.getForPull(r)
-		return pulledBatch{Batch: batch}, err
+	if guard == nil { // always for a retry topic
+		batch, foreign, err := pop.GetOwn(b.getForPull, h.ConsumerGroup, r)
+		return pulledBatch{Batch: batch, foreign: foreign}, err
 	}
 	batch, at, err := guard.Get(b.getForPull, r)
 	held := at != nil && at.QueueOffset == r.Offset
 	if held {
 		batch.Status = store.OffsetOverflowOne // for this member the queue ends here
 	}
-	return pulledBatch{batch, held, guard.Dropped()}, err
+	return pulledBatch{Batch: batch, held: held, dropped: guard.Dropped()}, err
 }
 
 // popGuard returns the guard of a pop, or nil if it needs none.

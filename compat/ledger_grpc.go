@@ -72,9 +72,10 @@ var grpcLedger = []Entry{
 			"unacknowledged messages.", nil},
 	{"pop-retry-queues", "pop", Deliberate, "With useSeparateRetryQueue=true, a retry topic keeps its queues when the original topic's queue count is reduced. Apache RocketMQ removes them.", "The messages in those queues would be lost.", nil},
 	{"pop-own-retries", "pop", Deliberate,
-		"If the retry topics of two groups have the same name, pops, peeks and notifications pass the retries whose ORIGIN_GROUP is the " +
+		"If the retry topics of two groups have the same name, pulls, pops, peeks and notifications pass the retries whose ORIGIN_GROUP is the " +
 			"other group (docs/format/pops.md#shared-retry-topics). A group with _ in its name also gets that property on the messages that " +
-			"it sends back. Apache RocketMQ delivers the retries to both groups.",
+			"its consumers send back or send to its retry topic. An application's send to such a topic loses the property. " +
+			"Apache RocketMQ delivers the retries to both groups.",
 		"A consumer would get messages of a topic that it has not subscribed to, and may have no permission for.", nil},
 	{"pop-ordered-acks", "pop", Deliberate,
 		"In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. " +

@@ -41,6 +41,8 @@ const (
 	DefaultProducerGroup    = "DEFAULT_PRODUCER"
 	DefaultConsumerGroup    = "DEFAULT_CONSUMER"
 	ClientInnerProducer     = "CLIENT_INNER_PRODUCER"
+	BrokerProducerPrefix    = "InnerProducerGroup_" // of the producer group with which a Broker forwards messages
+	ConsoleProducer         = "CONSOLE"
 	ONSHTTPProxyGroup       = "CID_ONS-HTTP-PROXY"
 	ONSAPIPermissionGroup   = "CID_ONSAPI_PERMISSION"
 	ONSAPIOwnerGroup        = "CID_ONSAPI_OWNER"
@@ -111,10 +113,21 @@ func MayShareRetryTopic(topic, group string) bool {
 // RetryOwner returns the group that a message in a shared retry topic is meant for, or "" if it names none. An
 // ORIGIN_GROUP that does not fit the topic is left over from an earlier retry in another group, and does not count.
 func RetryOwner(topic, properties string) string {
-	if group, _ := Property(properties, PropOriginGroup); MayShareRetryTopic(topic, group) {
-		return group
+	group, _ := Property(properties, PropOriginGroup)
+	if !MayShareRetryTopic(topic, group) {
+		return ""
 	}
-	return ""
+	// Only a push consumer's retry waits in a delay level. Apache RocketMQ and 0.3.0 store it with any leftover ORIGIN_GROUP.
+	if delayedFor, _ := Property(properties, PropRealTopic); delayedFor == topic && group != topic[len(RetryPrefix):] {
+		return ""
+	}
+	return group
+}
+
+// IsForeignRetry reports whether a message in a retry topic of the group is meant for another group.
+func IsForeignRetry(topic, group, properties string) bool {
+	owner := RetryOwner(topic, properties)
+	return owner != "" && owner != group
 }
 
 func nameByte(c byte) bool {

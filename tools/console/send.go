@@ -24,7 +24,7 @@ import (
 )
 
 // producerGroup is the producer group of messages that the console sends.
-const producerGroup = "CONSOLE"
+const producerGroup = message.ConsoleProducer
 
 func (rq *request) sendPage() (*page, error) {
 	t, err := rq.findTopic(rq.form.Get("topic"))

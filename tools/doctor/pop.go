@@ -193,9 +193,8 @@ func retryTopicShared(s *Snapshot, g *Group) *Finding {
 		for _, other := range t.Readers {
 			if other.Group != g && owns(other.Group.Name, t.Name) {
 				return &Finding{
-					Level: Warning,
-					What: i18n.T("shares a retry topic with {1}, so pulls, and pops of retries that name no group, can return the other group's messages",
-						other.Group.Name),
+					Level:    Warning,
+					What:     i18n.T("shares a retry topic with {1}, so retries that name no group reach both groups", other.Group.Name),
 					Evidence: i18n.T("Both groups read {1}.", t.Name),
 					Remedy:   i18n.T("Set enableRetryTopicV2=true on all Brokers, or rename one of the groups."), Command: i18n.Command("consumerProgress", "-g", g.Name),
 				}

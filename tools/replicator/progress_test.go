@@ -80,6 +80,24 @@ func TestAnOffsetStopsAtARetryUntilItIsConsumed(t *testing.T) {
 	})
 }
 
+func TestAGroupMovesDespiteARetryOfAnotherGroupInItsRetryTopic(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hz, sh := w.region("hz", 1), w.region("sh", 1)
+		r := w.route(hz, sh, "groups=billing")
+		hz.send(0, 20)
+		hz.create("invoices", 1, 6)
+		hz.put("invoices", 0, "failed", "")
+		w.must(hz.addr, protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"billing_orders"}`)
+		w.must(hz.addr, protocol.ConsumerSendMsgBack, fmt.Sprintf("group=billing_orders delayLevel=1 offset=%d", hz.read("invoices", 0)[0].PhyOffset), "")
+		waitSync()
+		require.Len(w, hz.read(message.PopRetryTopic(orders, "billing"), 0), 1)
+		hz.commit(0, 20)
+		waitSync()
+		r.switchBilling()
+		require.Equal(w, 20, sh.offset(0))
+	})
+}
+
 func TestADelayLevelThatClientsCannotReadIsAWarning(t *testing.T) {
 	inWorld(t, func(w *world) {
 		hz, sh := w.region("hz", 1, "messageDelayLevel="+strings.Repeat("1m ", readableLevels)+"5m"), w.region("sh", 1)

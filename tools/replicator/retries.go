@@ -180,6 +180,9 @@ func (t *tracker) addRetryTopics(ctx context.Context, broker string, offsets ret
 		}
 		found.tails[name] = tail
 		err = tail.moveTo(ctx, &t.route.budget, q, bounds, func(m *record) (retry, bool) {
+			if message.IsForeignRetry(q.topic, t.group, m.props) { // its original is in another topic, so an audit would find no copy
+				return retry{}, false
+			}
 			return newRetry(m, t.group, t.topic), q.topic != message.RetryTopic(t.group) || m.property(message.PropRetryTopic) == t.topic
 		})
 		for _, m := range tail.retries {

@@ -157,7 +157,7 @@ func (c *Client) Send(ctx context.Context, addr string, m *message.Message) erro
 func (c *Client) sendRequest(m *message.Message) *protocol.Command {
 	group, _ := m.Property(message.PropProducerGroup)
 	if group == "" {
-		group = fmt.Sprintf("InnerProducerGroup_%s_%d", c.deps.BrokerName, c.deps.BrokerID)
+		group = fmt.Sprintf("%s%s_%d", message.BrokerProducerPrefix, c.deps.BrokerName, c.deps.BrokerID)
 	}
 	trimmed := *m
 	trimmed.RemoveProperty(message.PropWait) // with WAIT=false a Java or 0.3.0 master would respond before its fsync

@@ -272,20 +272,9 @@ func (t *request) read(q Queue, offset int64) (batch *store.Batch, from int64, e
 	return batch, get.Offset, err
 }
 
-// getOwn reads like Store.Get, but passes the retries of other groups that share a retry topic with this one. The filters
-// of r do not see them, because those hold or report the messages that they reject.
-func (t *request) getOwn(r store.GetRequest) (*store.Batch, error) {
-	t.foreign = false
-	if topic, group, match := r.Topic, t.h.ConsumerGroup, r.MatchRecord; message.MayShareRetryTopic(topic, group) {
-		r.MatchRecord = func(rec []byte) bool {
-			if owner := message.RetryOwner(topic, string(message.RecordProperties(rec))); owner != "" && owner != group {
-				t.foreign = true
-				return false
-			}
-			return match == nil || match(rec)
-		}
-	}
-	return t.s.store.Get(r)
+func (t *request) getOwn(r store.GetRequest) (batch *store.Batch, err error) {
+	batch, t.foreign, err = GetOwn(t.s.store.Get, t.h.ConsumerGroup, r)
+	return batch, err
 }
 
 // deliver writes the checkpoint of a batch and adds its messages to the response, which then owns the batch.
