@@ -147,7 +147,7 @@ func TestAPullDeliversOnlyItsOwnGroupsRetries(t *testing.T) {
 		m.awaitRetries()
 		passed := m.call(protocol.PullMessage, pullFields(sharedRetry, 0, "consumerGroup=shop_order_paid sysFlag=5"), "")
 		require.Empty(t, bodiesOf(t, passed.Body))
-		require.EqualValues(t, protocol.PullRetryImmediately, passed.Code)
+		require.Equal(t, protocol.PullRetryImmediately, passed.Code)
 		require.EqualValues(t, 2, number(t, passed, "nextBeginOffset"))
 		require.Empty(t, discardCounts(m.b.Broker))
 
