@@ -40,7 +40,7 @@ func fetch() error {
 	if _, missing := exec.LookPath("mvn"); missing != nil {
 		return err
 	}
-	for _, name := range []string{"peer", "server-4.9.7"} {
+	for _, name := range []string{"peer", "proxy", "server-4.9.7"} {
 		_, failed := target.Jars(name)
 		err = errors.Join(err, failed)
 	}
