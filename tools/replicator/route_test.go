@@ -37,7 +37,7 @@ func TestStartOffsets(t *testing.T) {
 
 func TestNoMessageBeyondTheConfirmOffsetIsCopied(t *testing.T) {
 	inWorld(t, func(w *world) {
-		hz, sh := w.region("hz", 1, "brokerRole=SYNC_MASTER", "strictConfirmOffset=true"), w.region("sh", 1)
+		hz, sh := w.region("hz", 1, "brokerRole=SYNC_MASTER", "strictConfirmOffset=true", "slaveTimeout=1000"), w.region("sh", 1)
 		w.route(hz, sh)
 		confirmed := hz.send(0, 1)
 		waitSync()
