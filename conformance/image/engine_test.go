@@ -161,7 +161,7 @@ func busybox() (string, error) {
 	if err := os.WriteFile(filepath.Join(bin, "busybox"), text, 0o755); err != nil { //nolint:gosec // a program
 		return "", err
 	}
-	for _, applet := range strings.Fields(string(applets)) {
+	for applet := range strings.FieldsSeq(string(applets)) {
 		if err := os.Symlink("busybox", filepath.Join(bin, applet)); err != nil && !errors.Is(err, fs.ErrExist) {
 			return "", err
 		}
@@ -180,7 +180,7 @@ func addPrograms(root string, names ...string) error {
 		}
 		files["/bin/"+name] = program
 		libraries, _ := exec.Command("ldd", program).Output() // fails for scripts, which have no libraries
-		for _, word := range strings.Fields(string(libraries)) {
+		for word := range strings.FieldsSeq(string(libraries)) {
 			if strings.HasPrefix(word, "/") {
 				files[word] = word
 			}
