@@ -89,7 +89,7 @@ func TestInABrokerAndBesideIt(t *testing.T) {
 func TestCredentialsAndTLS(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
-	cert := filepath.Join(m.Root, "certs", "testdata", "cert.pem")
+	cert := filepath.Join(m.Root, "internal", "base", "certs", "testdata", "cert.pem")
 	names := map[string]string{
 		"tls.server.mode": "enforcing", "tls.test.mode.enable": "false", "tls.server.certPath": cert,
 		"tls.server.keyPath": filepath.Join(filepath.Dir(cert), "plain.pem"),
