@@ -20,6 +20,7 @@ import (
 	"rocketd/internal/base/settings"
 	"rocketd/internal/base/vfs"
 	"rocketd/namesrv"
+	"rocketd/store"
 )
 
 // Option configures the servers of Start or Run.
@@ -81,6 +82,7 @@ func newSetup(options []Option) (*setup, error) {
 	s.names.KVConfigPath = "/namesrv/kvConfig.json"
 	s.broker.BindAddress, s.broker.BrokerIP1 = loopback, loopback
 	s.broker.BrokerName = "broker-a"
+	s.broker.FlushDiskType = store.AsyncFlush // a test's data need not survive a power loss
 
 	// Disable these timeouts: heartbeats, appends and fsync do not speed up when a test advances the Broker's clock.
 	s.broker.ChannelExpiredTimeout, s.broker.SyncFlushTimeout = math.MaxInt32*1000, math.MaxInt32

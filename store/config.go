@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // config.go: the store's configuration. Keys, defaults and limits follow Java's MessageStoreConfig, apart from
-// rocketd's own keys at the end of Config.
+// the default of flushDiskType and rocketd's own keys at the end of Config.
 
 package store
 
@@ -112,7 +112,8 @@ type Config struct {
 	// Let a slave correct the offset of a consumer that pulls outside the slave's offset range.
 	OffsetCheckInSlave bool `conf:"offsetCheckInSlave,hot"`
 
-	// `SYNC_FLUSH`: a send waits until the message is fsynced. `ASYNC_FLUSH`: messages are fsynced in the background.
+	// `SYNC_FLUSH`: a send waits until the message is fsynced. `ASYNC_FLUSH`, the default of Apache RocketMQ: messages are
+	// fsynced in the background, so a power loss can lose acknowledged ones.
 	FlushDiskType FlushDiskType `conf:"flushDiskType,static"`
 
 	// Interval between fsyncs of the commit log with `ASYNC_FLUSH`.
@@ -229,7 +230,7 @@ type Config struct {
 	CommitLogAllocateStep int64 `conf:"commitLogAllocateStep,static"`
 }
 
-// DefaultConfig returns Java's defaults. The caller must set StorePathRootDir.
+// DefaultConfig returns Java's defaults, except that a send waits for its fsync. The caller must set StorePathRootDir.
 func DefaultConfig() Config {
 	return Config{
 		StoreType:                         "default",
@@ -237,6 +238,7 @@ func DefaultConfig() Config {
 		ConsumeQueueFileSize:              300000 * cqEntryBytes,
 		ConsumeQueueExtFileSize:           48 << 20,
 		ConsumeQueueExtBits:               64,
+		FlushDiskType:                     SyncFlush,
 		FlushIntervalCommitLog:            500,
 		FlushCommitLogLeastPages:          4,
 		FlushCommitLogThoroughInterval:    10000,

@@ -186,6 +186,10 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 	cfg = broker.DefaultConfig()
 	cfg.StorePathRootDir = filepath.Join(p.home, "store")
 	o.sources.mark("", &cfg)
+	if o.ephemeral {
+		cfg.FlushDiskType = store.AsyncFlush // the store does not outlive the process
+		o.sources.mark("the option --ephemeral", &cfg)
+	}
 	fitBroker(&cfg)
 	o.sources.mark(memorySource, &cfg)
 	cfg.NamesrvAddr = os.Getenv("NAMESRV_ADDR")

@@ -111,7 +111,7 @@ func TestOptions(t *testing.T) {
 	all := strings.Split(u.MustRun(own, "mqbroker", "-p"), "\n")
 	require.Contains(t, all, "rocketmqHome=/opt/rocketmq")
 	require.Contains(t, all, "namesrvAddr=10.0.0.1:9876;10.0.0.2:9876")
-	require.Contains(t, all, "flushDiskType=ASYNC_FLUSH")
+	require.Contains(t, all, "flushDiskType=SYNC_FLUSH")
 	require.Contains(t, all, "storePathRootDir="+filepath.Join(u.Home, "store"))
 	require.Contains(t, strings.Split(u.MustRun(nil, "mqbroker", "-p"), "\n"), "rocketmqHome="+clone, "the installation is the default")
 

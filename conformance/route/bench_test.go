@@ -22,6 +22,9 @@ func batchOf(first, count int) (body []byte) {
 	return body
 }
 
+// asyncFlush keeps the Brokers' disks out of the measurements.
+var asyncFlush = target.Options{Broker: map[string]string{"flushDiskType": "ASYNC_FLUSH"}}
+
 // BenchmarkBacklog measures the replication rate from the first message of a backlog to the last. Run it with
 // -benchtime 1x.
 func BenchmarkBacklog(b *testing.B) {
@@ -34,12 +37,12 @@ func BenchmarkBacklog(b *testing.B) {
 		queues, count int
 		goal          float64
 	}{
-		{"one queue over 100 ms", target.Binary, target.Options{}, 1, 150_000, 10_000},
+		{"one queue over 100 ms", target.Binary, asyncFlush, 1, 150_000, 10_000},
 		{"the same from Java's disk", target.Java, fromDisk, 1, 100_000, 10_000},
-		{"eight queues on one machine", target.Binary, target.Options{}, 8, 400_000, 50_000},
+		{"eight queues on one machine", target.Binary, asyncFlush, 8, 400_000, 50_000},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			hz, sh, m, s := target.New(b, c.kind, c.options), target.New(b, target.Binary, target.Options{}), newMachine(b), newSender(b)
+			hz, sh, m, s := target.New(b, c.kind, c.options), target.New(b, target.Binary, asyncFlush), newMachine(b), newSender(b)
 			require.NoError(b, hz.CreateTopic("orders", int32(c.queues)))
 			require.NoError(b, sh.CreateTopic("orders", int32(c.queues)))
 			for i := range c.count / 500 {
@@ -75,7 +78,7 @@ func BenchmarkLag(b *testing.B) {
 	const perSecond, warmUp, count = 2000, 6000, 20_000
 	for _, queues := range []int{1, 8} {
 		b.Run(fmt.Sprint("queues=", queues), func(b *testing.B) {
-			hz, sh, m, s := target.New(b, target.Binary, target.Options{}), target.New(b, target.Binary, target.Options{}), newMachine(b), newSender(b)
+			hz, sh, m, s := target.New(b, target.Binary, asyncFlush), target.New(b, target.Binary, asyncFlush), newMachine(b), newSender(b)
 			require.NoError(b, hz.CreateTopic("orders", int32(queues)))
 			m.route("hz-to-sh", hz, sh, "topics=orders", "fromBrokers=broker-a="+far(b, hz.Broker.Addr))
 			began := time.Now()

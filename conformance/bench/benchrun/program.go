@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -62,6 +63,13 @@ func Publish(makeTarget, text string) error {
 // Selected reports whether a comma-separated list contains name. An empty list selects every name.
 func Selected(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
+}
+
+// AsyncFlush returns a Broker's keys with flushDiskType=ASYNC_FLUSH added, for a benchmark whose sends must not wait for the disk.
+func AsyncFlush(keys map[string]string) map[string]string {
+	all := map[string]string{"flushDiskType": "ASYNC_FLUSH"}
+	maps.Copy(all, keys)
+	return all
 }
 
 // WithCluster runs measure on a new rocketd cluster. After an error, the cluster's logs and store are kept.

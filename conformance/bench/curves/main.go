@@ -44,7 +44,7 @@ func run() error {
 			continue
 		}
 		began := time.Now()
-		if err := benchrun.WithCluster(target.Options{}, c.measure); err != nil {
+		if err := benchrun.WithCluster(target.Options{Broker: benchrun.AsyncFlush(nil)}, c.measure); err != nil {
 			return fmt.Errorf("%s: %w", c.file, err)
 		}
 		fmt.Printf("%s: %.0f s\n%s", c.file, time.Since(began).Seconds(), c.table())

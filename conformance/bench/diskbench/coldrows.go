@@ -95,6 +95,7 @@ func catchUp(ctx context.Context, t *trial) error {
 	}
 	keys := properties{
 		"brokerId": "1", "brokerRole": "SLAVE", "haListenPort": fmt.Sprint(slave.port + haPort), "haMasterAddress": loopback(t.master.port + haPort),
+		"flushDiskType": "ASYNC_FLUSH",
 	}
 	starting, started := context.WithCancel(ctx)
 	var sender sync.WaitGroup

@@ -26,14 +26,14 @@ type pair struct {
 
 func startPair(kind target.Kind) (*pair, error) {
 	c, err := target.Start(kind, target.Options{
-		Broker: map[string]string{"brokerRole": "SYNC_MASTER"},
+		Broker: benchrun.AsyncFlush(map[string]string{"brokerRole": "SYNC_MASTER"}),
 		JVM:    []string{"-Xms" + heap, "-Xmx" + heap, "-XX:MaxDirectMemorySize=1g"},
 	})
 	if err != nil {
 		return nil, err
 	}
 	p := &pair{cluster: c, values: map[*metric]rounds.Values{}}
-	if p.slave, err = c.AddSlave(kind, nil); err != nil {
+	if p.slave, err = c.AddSlave(kind, benchrun.AsyncFlush(nil)); err != nil {
 		return p, err
 	}
 	_, err = p.await()

@@ -61,9 +61,9 @@ type benchmark struct {
 
 // start starts a Broker. With lite set, it has light queues and a Proxy.
 func (b *benchmark) start(kind target.Kind, lite bool) (*server, error) {
-	o := target.Options{Broker: map[string]string{}}
+	o := target.Options{Broker: benchrun.AsyncFlush(nil)}
 	if lite {
-		o.Broker = map[string]string{"enableLmq": "true", "enableMultiDispatch": "true", "minLiteTTl": "1000", "liteTtlCheckInterval": "1000"}
+		o.Broker = benchrun.AsyncFlush(map[string]string{"enableLmq": "true", "enableMultiDispatch": "true", "minLiteTTl": "1000", "liteTtlCheckInterval": "1000"})
 	}
 	if kind == target.Java {
 		o.JVM, o.Broker["storeType"] = []string{"-Xmx2g", "-XX:MaxDirectMemorySize=1g"}, javaStore

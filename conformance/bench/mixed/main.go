@@ -35,7 +35,7 @@ func Main() {
 type row struct{ name, value, goal string }
 
 // mixedBroker lets one topic accept all message types.
-var mixedBroker = target.Options{Proxy: map[string]any{"enableTopicMessageTypeCheck": false}}
+var mixedBroker = target.Options{Broker: benchrun.AsyncFlush(nil), Proxy: map[string]any{"enableTopicMessageTypeCheck": false}}
 
 var parts = []struct {
 	name   string

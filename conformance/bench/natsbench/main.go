@@ -88,7 +88,7 @@ func run() (err error) {
 			return err
 		}
 	}
-	return benchrun.WithCluster(target.Options{}, compare)
+	return benchrun.WithCluster(target.Options{Broker: benchrun.AsyncFlush(nil)}, compare)
 }
 
 func compare(c *target.Cluster) (err error) {

@@ -44,7 +44,7 @@ type scenario struct {
 }
 
 func run() error {
-	return benchrun.WithCluster(target.Options{Broker: map[string]string{"sendLimits": "topic:limited=" + limit}}, compare)
+	return benchrun.WithCluster(target.Options{Broker: benchrun.AsyncFlush(map[string]string{"sendLimits": "topic:limited=" + limit})}, compare)
 }
 
 func compare(c *target.Cluster) error {

@@ -41,7 +41,7 @@ func (s *side) name() string {
 
 // newSide starts a cluster in the directory home, which may already contain a store.
 func newSide(java bool, home string) (*side, error) {
-	kind, options := target.Binary, target.Options{Home: home}
+	kind, options := target.Binary, target.Options{Home: home, Broker: benchrun.AsyncFlush(nil)}
 	if java {
 		kind, options.JVM = target.Java, []string{"-Xms" + heap, "-Xmx" + heap, "-XX:MaxDirectMemorySize=1g"}
 	}

@@ -33,7 +33,7 @@ type coldRows struct{ cold, bare, warm, beside, coldFirst, warmFirst, speed *row
 // reads from the page cache, and sends to the floor during that read, which share only the CPUs with it. The
 // rows with senderFirst show how much is due to the Broker.
 func measureCold(dir string) ([]*row, error) {
-	c, err := target.Start(target.Binary, target.Options{Home: dir})
+	c, err := target.Start(target.Binary, target.Options{Home: dir, Broker: benchrun.AsyncFlush(nil)})
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func measureOffsets(dir string) ([]*row, error) {
 	if err := writeOffsets(table); err != nil {
 		return nil, err
 	}
-	c, err := target.Start(target.Binary, target.Options{Home: dir, Broker: map[string]string{"flushConsumerOffsetInterval": "1000"}})
+	c, err := target.Start(target.Binary, target.Options{Home: dir, Broker: benchrun.AsyncFlush(map[string]string{"flushConsumerOffsetInterval": "1000"})})
 	if err != nil {
 		return nil, err
 	}

@@ -221,7 +221,7 @@ func run(withSlave bool) (text string, err error) {
 	if withSlave { // each creation waits for the slave, so that no two share a sync
 		keys, setup = map[string]string{"brokerRole": "SYNC_MASTER", "totalReplicas": "2", "inSyncReplicas": "2", "slaveTimeout": "50000"}, "yes"
 	}
-	started, err := target.Start(target.Binary, target.Options{Broker: keys})
+	started, err := target.Start(target.Binary, target.Options{Broker: benchrun.AsyncFlush(keys)})
 	if err != nil {
 		return "", err
 	}
@@ -230,7 +230,7 @@ func run(withSlave bool) (text string, err error) {
 	c.client = remoting.NewClient(remoting.DefaultClientConfig(), nil, zerolog.Nop(), new(net.Dialer).DialContext)
 	defer c.client.Close()
 	if withSlave {
-		slave, startErr := started.AddSlave(target.Binary, map[string]string{"autoCreateSubscriptionGroup": "false"})
+		slave, startErr := started.AddSlave(target.Binary, benchrun.AsyncFlush(map[string]string{"autoCreateSubscriptionGroup": "false"}))
 		if startErr != nil {
 			return "", startErr
 		}

@@ -68,7 +68,7 @@ func Run(p plan.Plan, log io.Writer) (Result, *history.History) {
 	c := &cluster{plan: p, log: log, result: Result{Faults: map[string]int{}, Paths: unreachedPaths()}}
 	c.history = history.New(history.Settings{Mode: p.Mode, NameServers: p.NameServers, ClockSkew: ms(p.ClockSkewMs),
 		SpareReplica: c.hasSpareReplica(), RemoteEscape: p.Keys["enableRemoteEscape"] == "true",
-		SyncFlush: p.Keys["flushDiskType"] == "SYNC_FLUSH", SyncReplication: c.syncReplication(), StrictConfirm: p.Keys["strictConfirmOffset"] == "true"})
+		SyncFlush: p.Keys["flushDiskType"] != "ASYNC_FLUSH", SyncReplication: c.syncReplication(), StrictConfirm: p.Keys["strictConfirmOffset"] == "true"})
 	c.net = network.New(network.Config{MaxLatency: time.Duration(p.LatencyUs) * time.Microsecond, BufferBytes: p.BufferBytes, Rand: c.timingRand})
 	c.bucket = bucket{objects: map[string][]byte{}, rand: c.timingRand("bucket")}
 	c.result.Counts = check.NewCounts()
