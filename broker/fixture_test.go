@@ -25,6 +25,7 @@ import (
 	"rocketd/protocol/message"
 	"rocketd/remoting"
 	"rocketd/remoting/remotingtest"
+	"rocketd/store"
 )
 
 // liveBroker is a running Broker on an in-memory network.
@@ -185,6 +186,7 @@ func newBareBroker(t *testing.T, change func(*Config)) *bareBroker {
 func newBareBrokerWith(t *testing.T, now time.Time, deps Deps, change func(*Config)) *bareBroker {
 	t.Helper()
 	cfg := testConfig()
+	cfg.FlushDiskType = store.AsyncFlush // no goroutine would do the fsync
 	if change != nil {
 		change(&cfg)
 	}
