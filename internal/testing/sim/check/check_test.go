@@ -51,6 +51,7 @@ func parse(t *testing.T, settings history.Settings, s history.Subscription, even
 			h.Discards = append(h.Discards, history.Discard{At: at, Broker: "a", Topic: "t", Cause: "recalled"})
 		}
 		op.Workload = f["workload"]
+		_, op.Resent = f["resent"]
 		if broker, ok := f["broker"]; ok {
 			op.Queue.Broker = broker
 		}
@@ -74,6 +75,7 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		elected = history.Settings{Mode: history.Elected}
 		skewed  = history.Settings{Mode: history.Elected, ClockSkew: 2 * time.Second}
 		acting  = history.Settings{Mode: history.ActingMaster}
+		noKeys  = history.Settings{Mode: history.SyncPair, Defaults: true}
 		latest  = history.Subscription{Since: 2 * time.Second}
 		pull    = history.Subscription{}
 		pop     = history.Subscription{Pop: true}
@@ -111,6 +113,9 @@ func TestHistoriesAreJudgedByTheTable(t *testing.T) {
 		{"elected", elected, pull, "1 send m; 2 !power-loss", Lost},
 		{"slave has it", pair, pull, "1 send m; 2 !power-loss", Lost},
 		{"both replicas", pair, pull, "1 send m; 2 !power-loss; 2 !power-loss role=slave", ""},
+		{"both replicas without keys", noKeys, pull, "1 send m; 2 !power-loss; 2 !power-loss role=slave", Lost},
+		{"library's retry", single, pull, "1 !kill; 1 send m outcome=unknown; 4 send m resent offset=1; 5 consume m; 5 consume m offset=1", ""},
+		{"more copies than attempts", single, pull, "1 !kill; 1 send m outcome=failed; 4 send m resent; 5 consume m; 5 consume m offset=1", StoredTwice},
 		{"slave unreachable briefly", pair, pull, "1 send m; 2 !power-loss; 2 !network for=15", Lost},
 		{"slave unreachable for long", pair, pull, "1 send m; 2 !power-loss; 2 !network for=40", Lost},
 		{"forwarded retry", acting, pull, "1 send m; 2 send-back m; 3 !kill for=9; 8 !power-loss broker=b; 20 stored m", Skipped},

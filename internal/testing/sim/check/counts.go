@@ -19,6 +19,7 @@ const (
 	checkedFailover   = "failover"    // failed masters whose successor had to accept a send before their return
 	checkedActing     = "acting"      // scheduled messages that an acting master had to deliver on time
 	checkedLoss       = "loss"        // acknowledged messages that no failure was allowed to lose
+	checkedDefaults   = "defaults"    // those of them in plans with the defaults
 	checkedRecall     = "recall"      // recalls that no failure was allowed to undo
 	checkedCommit     = "commit"      // confirmed offset commits that no failure was allowed to undo
 	checkedAck        = "ack"         // POP acks that no failure was allowed to undo
@@ -41,6 +42,7 @@ var minimums = map[string]int{
 	checkedSend: 5000, checkedDelivery: 1000, checkedFailover: 10, checkedActing: 5,
 	checkedLoss: 10000, checkedRecall: 200, checkedCommit: 500, checkedAck: 500, checkedOrder: 100, checkedLock: 10, checkedReset: 10,
 	checkedMetadata: 20, checkedArchive: 10, checkedReplicated: 50, checkedDrain: 3, ReadySync: 5, SlowSlave: 5,
+	checkedDefaults: 2000,
 }
 
 // Counts are the totals of one or more histories.
@@ -130,6 +132,9 @@ func (c *checker) countPromises() {
 		case op.Kind == history.Ack && op.Receipt != 0 && c.undoing(popRecords, op.Start, op.End, anyLater) == nil:
 			c.counts.Checks[checkedAck]++
 		}
+	}
+	if c.Defaults {
+		c.counts.Checks[checkedDefaults] = c.counts.Checks[checkedLoss]
 	}
 	c.counts.Checks[checkedLock] = len(c.byKind[history.Lock].where(succeeded))
 	c.counts.Checks[checkedArchive] = len(c.byKind[history.Reread])

@@ -40,7 +40,7 @@ func (c *checker) lostRelay(send *history.Op) bool {
 	})
 }
 
-// checkCopies bounds how often m is stored in its topic. Producers repeat a send only if the topic deduplicates it.
+// checkCopies bounds how often m is stored in its topic.
 func (c *checker) checkCopies(m *message) {
 	var copies ops
 	for _, stored := range m.of(history.Stored).distinct() {
@@ -53,7 +53,7 @@ func (c *checker) checkCopies(m *message) {
 		switch m.send.Class {
 		case history.Plain:
 			// A Broker stores a retry unless it has seen the first connection close.
-			if first := m.ops[0]; first != m.send && c.except(openConnection, c.settled(first) > m.send.Start || c.lostRelay(first)) {
+			if first := m.ops[0]; first != m.send && !m.send.Resent && c.except(openConnection, c.settled(first) > m.send.Start || c.lostRelay(first)) {
 				allowed = 1
 			}
 		case history.Proxied:
@@ -65,10 +65,18 @@ func (c *checker) checkCopies(m *message) {
 		case history.Scheduled, history.Transactional:
 			allowed = c.proxyRetries(m) + c.repeatsOf(m, forwarded, m.send.Start, previous.End, this)
 		}
-		if i > allowed {
+		if allowed = (allowed+1)*m.attempts() - 1; i > allowed {
 			c.report(StoredTwice, this, "is stored %d times; failures excuse %d duplicates", len(copies), allowed)
 		}
 	}
+}
+
+// attempts returns how many sends may each have stored m. A retry that the topic deduplicates is not counted.
+func (m *message) attempts() int {
+	if !m.send.Resent {
+		return 1
+	}
+	return len(m.of(history.Send).where(possible))
 }
 
 // deliveredWhileActing reports whether m became due after its master had gone down, and was delivered long before the master

@@ -31,6 +31,9 @@ func (c *checker) classifyFaults() {
 				}
 			}
 		}
+		if c.Defaults {
+			f.allowance[messages] = 0
+		}
 		c.failures = append(c.failures, f)
 	}
 }

@@ -66,7 +66,7 @@ type cluster struct {
 // because it leaves goroutines behind.
 func Run(p plan.Plan, log io.Writer) (Result, *history.History) {
 	c := &cluster{plan: p, log: log, result: Result{Faults: map[string]int{}, Paths: unreachedPaths()}}
-	c.history = history.New(history.Settings{Mode: p.Mode, NameServers: p.NameServers, ClockSkew: ms(p.ClockSkewMs),
+	c.history = history.New(history.Settings{Mode: p.Mode, Defaults: p.Defaults, NameServers: p.NameServers, ClockSkew: ms(p.ClockSkewMs),
 		SpareReplica: c.hasSpareReplica(), RemoteEscape: p.Keys["enableRemoteEscape"] == "true",
 		SyncFlush: p.Keys["flushDiskType"] != "ASYNC_FLUSH", SyncReplication: c.syncReplication(), StrictConfirm: p.Keys["strictConfirmOffset"] == "true"})
 	c.net = network.New(network.Config{MaxLatency: time.Duration(p.LatencyUs) * time.Microsecond, BufferBytes: p.BufferBytes, Rand: c.timingRand})
@@ -138,7 +138,7 @@ func (c *cluster) startClients() (err error) {
 	if c.plan.HasLocalProxies() {
 		env.LocalProxies = c.localProxies()
 	}
-	env.Choices, env.Credentials = c.plan.Clients, c.credentials()
+	env.Choices, env.Defaults, env.Credentials = c.plan.Clients, c.plan.Defaults, c.credentials()
 	if c.remote != nil {
 		env.RemoteNameServer, env.RemoteProxy = c.remote[0].addr(), c.remote[1].addrAt(proxyPort)
 	}

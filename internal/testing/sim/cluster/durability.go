@@ -149,6 +149,8 @@ func (c *cluster) requiredCopies(r workload.Record) int {
 	switch {
 	case r.Delivered: // the master may be alone in the SyncStateSet
 		return 1
+	case c.plan.Defaults && c.plan.Mode.FailsOver(): // a majority of three, but a group of two goes on alone
+		return c.plan.Replicas - 1
 	case c.syncReplication(), c.plan.Mode.FailsOver() && cmp.Or(c.plan.Keys["minInSyncReplicas"], c.plan.Keys["inSyncReplicas"]) != "1":
 		return 2
 	}

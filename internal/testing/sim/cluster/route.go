@@ -18,7 +18,9 @@ func (c *cluster) addRemote(add func(n int, prefix string, port uint16, serve fu
 	remote := &cluster{plan: c.plan} // only for the configuration of its servers
 	remote.plan.Mode, remote.plan.Keys = history.Single, map[string]string{}
 	maps.Copy(remote.plan.Keys, c.plan.Keys)
-	maps.Copy(remote.plan.Keys, map[string]string{"flushDiskType": "SYNC_FLUSH", "inSyncReplicas": "1", "minInSyncReplicas": "1"})
+	if !c.plan.Defaults {
+		maps.Copy(remote.plan.Keys, map[string]string{"flushDiskType": "SYNC_FLUSH", "inSyncReplicas": "1", "minInSyncReplicas": "1"})
+	}
 	delete(remote.plan.Keys, "archiveUrl") // it has no bucket, and archives in its store
 	remote.plan.Clients = nil
 	if choice := c.plan.Clients["route"]; choice.Uses("route", history.ViaProxy) || choice.Uses("route", history.LocalProxy) {

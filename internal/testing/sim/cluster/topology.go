@@ -37,6 +37,14 @@ const (
 
 var clientIP = netip.MustParseAddr("127.0.9.1")
 
+// A plan with the defaults has only these keys. The sizes let a store fit in memory, and its files roll.
+var (
+	topologyKeys = []string{"brokerClusterName", "brokerName", "brokerId", "brokerRole", "bindAddress", "brokerIP1", "namesrvAddr", "storePathRootDir",
+		"electionVoters", "enableControllerMode", "controllerAddr", "enableDLegerCommitLog", "dLegerGroup", "dLegerSelfId", "dLegerPeers"}
+	sizeKeys = []string{"mappedFileSizeCommitLog", "commitLogAllocateStep", "maxMessageSize", "mappedFileSizeConsumeQueue", "maxHashSlotNum",
+		"maxIndexNum", "mappedFileSizeTimerLog"}
+)
+
 // group is a replica group.
 type group struct {
 	name       string
@@ -133,7 +141,7 @@ func (c *cluster) hasSpareReplica() bool {
 	if !c.plan.Mode.FailsOver() {
 		return !c.syncReplication()
 	}
-	return cmp.Or(c.plan.Keys["minInSyncReplicas"], c.plan.Keys["inSyncReplicas"], "2") != fmt.Sprint(c.plan.Replicas)
+	return c.plan.Defaults || cmp.Or(c.plan.Keys["minInSyncReplicas"], c.plan.Keys["inSyncReplicas"], "2") != fmt.Sprint(c.plan.Replicas)
 }
 
 func (c *cluster) brokerConfig(h *host) (broker.Config, error) {
@@ -148,6 +156,11 @@ func (c *cluster) brokerConfig(h *host) (broker.Config, error) {
 	maps.Copy(keys, c.roleKeys(h))
 	for _, w := range c.plan.SelectedWorkloads() {
 		maps.Copy(keys, w.Keys)
+	}
+	if c.plan.Defaults {
+		maps.DeleteFunc(keys, func(key, _ string) bool {
+			return !slices.Contains(topologyKeys, key) && !slices.Contains(sizeKeys, key)
+		})
 	}
 	maps.Copy(keys, c.plan.Keys)
 	maps.Copy(keys, h.ownKeys)

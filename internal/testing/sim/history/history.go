@@ -33,6 +33,8 @@ type Settings struct {
 	Mode        Mode
 	SyncFlush   bool
 	NameServers int
+	// Defaults says that the Brokers have no keys beyond their topology. No failure may then lose an acknowledged message.
+	Defaults bool
 	// StrictConfirm is the key strictConfirmOffset.
 	StrictConfirm bool
 	// SyncReplication says that a master in the mode ActingMaster waits for its slave.

@@ -127,6 +127,7 @@ type Op struct {
 	Detail  string // the server's address, and after a space the error
 
 	Deletion bool // of a Set: it deletes a topic or group, which no failure may undo
+	Resent   bool // of a Send: its library repeats it, and the Broker may store each attempt
 }
 
 // Server returns the address to which a remoting client has sent its request, or "" if its route had none.

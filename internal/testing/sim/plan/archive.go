@@ -27,7 +27,7 @@ func (p Plan) HasArchive() bool {
 func (p Plan) HasBucket() bool { return p.Keys[archiveURLKey] == bucketURL }
 
 func (p *Plan) chooseArchive(r *rand.Rand, o Options) {
-	drawn := len(o.Workloads) == 0 && len(o.Kinds) == 0 && r.IntN(6) == 0
+	drawn := !p.Defaults && len(o.Workloads) == 0 && len(o.Kinds) == 0 && r.IntN(6) == 0
 	if drawn || (o.Archive && !p.HasArchive()) {
 		p.Workloads = append(slices.Clone(p.Workloads), Pick(r, "archive", "archive", "archive-unconsumed"))
 		slices.Sort(p.Workloads)

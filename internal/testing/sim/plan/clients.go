@@ -28,11 +28,14 @@ func (p *Plan) chooseClients(r *rand.Rand, o Options) {
 		if len(o.Clients) > 0 {
 			return !slices.Contains(o.Clients, name) && !slices.Contains(o.Clients, library)
 		}
+		if library == p.unusedLibrary() {
+			return true
+		}
 		return path != "" && history.Path(path) != added && !p.uses(history.Path(path))
 	}
 	choose := func(candidates []string) string {
 		candidates = slices.DeleteFunc(candidates, excluded)
-		if len(candidates) == 0 || (len(o.Clients) == 0 && r.IntN(4) == 0) {
+		if len(candidates) == 0 || (len(o.Clients) == 0 && !p.Defaults && r.IntN(4) == 0) {
 			return ""
 		}
 		return Pick(r, candidates...)

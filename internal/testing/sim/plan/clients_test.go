@@ -13,7 +13,7 @@ import (
 
 func TestSeedsChooseEveryLibraryOnEveryPath(t *testing.T) {
 	var producers, consumers []string
-	for seed := range uint64(200) {
+	for seed := range uint64(400) {
 		for _, choice := range generate(t, seed, Options{}).Clients {
 			producers, consumers = append(producers, choice.Producer), append(consumers, choice.Consumer)
 		}

@@ -90,6 +90,9 @@ func (k Kind) Exclusive() bool { return slices.Contains(exclusiveKinds, k) }
 func (k Kind) oncePerPlan() bool { return k == LoseHost || k == Drain || k == RestartAll }
 
 func (k Kind) appliesTo(p Plan) bool {
+	if p.Defaults && slices.Contains(kindsWithoutDefaults, k) {
+		return false
+	}
 	switch k {
 	case BucketOutage, UploadCrash, SecondCluster, RestoreDrill:
 		return p.HasBucket()

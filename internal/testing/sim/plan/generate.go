@@ -26,6 +26,7 @@ type Options struct {
 	Keys      map[string]string
 	NoSkew    bool
 	Isolated  bool
+	Defaults  bool
 	Archive   bool // adds a workload that needs the archive
 	Faults    int  // the largest number of faults
 }
@@ -56,6 +57,7 @@ func Generate(seed uint64, o Options) (p Plan, err error) {
 	for range maxAttempts {
 		p = Plan{Seed: seed}
 		p.chooseCluster(r, o)
+		p.chooseDefaults(Rand(seed, "defaults"), o)
 		p.chooseKeys(Rand(seed, "keys"))
 		maps.Copy(p.Keys, o.Keys)
 		p.chooseWorkloads(Rand(seed, "workloads"), o)
@@ -99,7 +101,9 @@ func (p *Plan) chooseCluster(r *rand.Rand, o Options) {
 
 // chooseKeys prefers small files and short windows, so that rolls happen within seconds.
 func (p *Plan) chooseKeys(r *rand.Rand) {
-	p.Keys = map[string]string{}
+	if p.Keys = map[string]string{}; p.Defaults {
+		return
+	}
 	set := func(key string, choices ...any) { p.Keys[key] = fmt.Sprint(Pick(r, choices...)) }
 	set("flushDiskType", "ASYNC_FLUSH", "SYNC_FLUSH")
 	set("mappedFileSizeCommitLog", 128<<10, 256<<10)
@@ -136,14 +140,16 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	if p.Workloads = o.Workloads; len(p.Workloads) > 0 {
 		return
 	}
-	light := workloadNames(p.Mode, func(w workload.Workload) bool { return !w.Heavy && !w.Archive && w.Name != history.Canary })
-	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return w.Heavy })
+	light := workloadNames(p.Mode, func(w workload.Workload) bool {
+		return p.supports(w) && !w.Heavy && !w.Archive && w.Name != history.Canary
+	})
+	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return p.supports(w) && w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
 	if len(p.Workloads) == 1 {
 		return // the traffic of a second workload would hide the bugs of an almost idle Broker
 	}
 	// These keep the most state beside the commit log, so they run more often than the others.
-	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); !slices.Contains(p.Workloads, name) {
+	if name := Pick(r, "recall", "recall", "delay", "transaction", "pop"); slices.Contains(light, name) && !slices.Contains(p.Workloads, name) {
 		p.Workloads[0] = name
 	}
 	if name := Pick(r, "pop", "pop-latest", "pop-ordered", "reset", "scheduled"); slices.Contains(light, name) && !slices.Contains(p.Workloads, name) {

@@ -26,6 +26,8 @@ type Plan struct {
 	Schedule uint64       `json:"schedule"`          // seed of the goroutine order and of the latencies
 	Mode     history.Mode `json:"mode"`
 
+	// Defaults says that the Brokers have no keys beyond their topology, and that the libraries run with their defaults.
+	Defaults bool `json:"defaults,omitempty"`
 	// Isolated says that each fault waits until the previous one has healed and all replicas are in sync, and then for AfterMs.
 	Isolated bool `json:"isolated,omitempty"`
 	// SlaveLacksArchiveTimes says that a slave runs without the archive's retention keys during an Idle fault, and is then promoted.
@@ -105,6 +107,9 @@ func (p Plan) validate() error {
 		return errors.New("groups, replicas, nameServers and bufferBytes must be positive")
 	case len(p.Workloads) == 0 || len(p.SelectedWorkloads()) != len(p.Workloads):
 		return fmt.Errorf("the workloads %v are not among those of mode %s: %v", p.Workloads, p.Mode, workloadNames(p.Mode, func(workload.Workload) bool { return true }))
+	}
+	if err := p.validateDefaults(); err != nil {
+		return err
 	}
 	for _, f := range p.Faults {
 		if err := f.validate(p); err != nil {

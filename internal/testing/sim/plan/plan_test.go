@@ -83,6 +83,34 @@ func TestSomePlansHaveIsolatedFaultsAndACanary(t *testing.T) {
 	require.InDelta(t, 17, isolated, 10)
 }
 
+func TestAQuarterOfThePlansHaveTheDefaultsInEveryModeThatNeedsNoKey(t *testing.T) {
+	const seeds = 400
+	var modes []history.Mode
+	for seed := range uint64(seeds) {
+		if p := generate(t, seed, Options{}); p.Defaults {
+			modes = append(modes, p.Mode)
+			require.Empty(t, p.Keys)
+			for name, choice := range p.Clients {
+				require.NotContains(t, choice.Producer+choice.Consumer, "generic", name)
+			}
+		}
+	}
+	require.InDelta(t, seeds/4, len(modes), seeds/16)
+	require.Subset(t, modes, modesWithDefaults)
+}
+
+func TestTheDefaultsRejectWhatNeedsAKey(t *testing.T) {
+	for want, o := range map[string]Options{
+		"cannot set keys":  {Keys: map[string]string{"flushDiskType": "SYNC_FLUSH"}},
+		"workload recall":  {Workloads: []string{"recall"}},
+		"one of the modes": {Modes: []history.Mode{history.AsyncPair}},
+	} {
+		o.Defaults = true
+		_, err := Generate(1, o)
+		require.ErrorContains(t, err, want)
+	}
+}
+
 func TestOptionsSelectAFittingCluster(t *testing.T) {
 	for seed := range uint64(20) {
 		p := generate(t, seed, Options{Kinds: []Kind{Elect}, Keys: map[string]string{"flushDiskType": "SYNC_FLUSH"}})

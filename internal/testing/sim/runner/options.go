@@ -47,6 +47,7 @@ func parseOptions(args []string, out io.Writer) (o options, err error) {
 	pins.IntVar(&o.pinned.Groups, "groups", 0, "the number of replica groups")
 	pins.IntVar(&o.pinned.Replicas, "replicas", 0, "2 or 3 Brokers per group, in the modes elected and controller")
 	pins.BoolVar(&o.pinned.Isolated, "isolated", false, "inject one fault at a time, and add the workload canary")
+	pins.BoolVar(&o.pinned.Defaults, "defaults", false, "set no keys, run the libraries with their defaults, and allow no loss")
 	pins.BoolVar(&o.pinned.Archive, "archive", false, "give every plan an archive")
 	pins.BoolVar(&o.pinned.NoSkew, "no-skew", false, "give all hosts the same clock")
 

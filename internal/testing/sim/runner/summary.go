@@ -46,6 +46,9 @@ func newSummary() *summary {
 func (s *summary) add(j job, o outcome) {
 	s.total = s.total.plus(o)
 	rows := []string{"mode " + string(j.plan.Mode), fmt.Sprint("Brokers: ", j.plan.Groups*j.plan.Replicas)}
+	if j.plan.Defaults {
+		rows = append(rows, "defaults")
+	}
 	for _, name := range j.plan.Workloads {
 		rows = append(rows, "workload "+name)
 	}

@@ -145,7 +145,7 @@ func (c *client) master(broker string) string { return c.replicas(broker)[0] }
 // findMaster is master for a send or a pop. A Java client whose route has no master at all first refreshes it.
 func (c *client) findMaster(broker string) string {
 	hasMaster := func(broker string) bool { return c.master(broker) != "" }
-	if (c.sdk == java4 || c.sdk == java5) && !slices.ContainsFunc(c.env.Brokers, hasMaster) {
+	if (c.sdk.isJava4() || c.sdk == java5) && !slices.ContainsFunc(c.env.Brokers, hasMaster) {
 		c.refreshRoute()
 	}
 	return c.master(broker)

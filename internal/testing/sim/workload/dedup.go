@@ -22,11 +22,11 @@ func dedup(l *load) {
 
 func sendWithRetry(c *client) {
 	m := c.newMessage()
-	if c.send(m).Code != noResponse {
+	if c.sendOnce(m).Code != noResponse {
 		return
 	}
 	// A Broker deduplicates a retry only if it knows that the first connection has closed.
 	const closing = 50 * time.Millisecond
-	for tries := 0; tries < 10 && c.sleep(closing+c.upTo(closing, 8*time.Second)) && c.send(m).Code == notSent; tries++ {
+	for tries := 0; tries < 10 && c.sleep(closing+c.upTo(closing, 8*time.Second)) && c.sendOnce(m).Code == notSent; tries++ {
 	}
 }

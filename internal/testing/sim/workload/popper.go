@@ -29,6 +29,9 @@ func (c *client) pop(broker string, h protocol.PopHeader) ([]*popped, response) 
 	if c.sdk != generic && h.PollMs > 0 {
 		parked, h.PollMs = c.sdk.suspend, c.sdk.suspend.Milliseconds()
 	}
+	if c.hasDefaults() {
+		h.InitMode = protocol.PopInitMax
+	}
 	h.Topic, h.QueueID, h.MaxMsgNums, h.BornMs = c.topic, -1, pick[int32](c.random, 4, 32), c.env.Now().UnixMilli()
 	r := c.poll(addr, protocol.NewRequest(protocol.PopMessage, &h), parked)
 	return c.received(broker, h.ConsumerGroup, r), r

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Sends. A producer makes one attempt for each message, so any second copy is made by the cluster.
+// Sends. Unless it has its library's defaults, a producer makes one attempt for each message.
 
 package workload
 
@@ -22,13 +22,18 @@ type outgoing struct {
 	sysFlag    int32
 	body       []byte
 	via        string // the replica group whose endpoints a gRPC producer uses
+	anyQueue   bool   // the library has chosen the queue, and may choose another one for a retry
 
 	defaultTopic  string // if set, the send creates a missing topic
 	defaultQueues int32
 }
 
 // newMessage returns a message for one of the workload's queues.
-func (c *client) newMessage() *outgoing { return c.newMessageFor(pick(c.random, c.queues...)) }
+func (c *client) newMessage() *outgoing {
+	m := c.newMessageFor(pick(c.random, c.queues...))
+	m.anyQueue = roles[c.topic].messageType != "FIFO"
+	return m
+}
 
 func (c *client) newMessageFor(q history.Queue) *outgoing {
 	n := c.serial.Add(1)
@@ -37,8 +42,7 @@ func (c *client) newMessageFor(q history.Queue) *outgoing {
 	if c.oneIn(16) { // large messages span pages and roll the commit log
 		m.body = append(m.body, strings.Repeat(" ", c.intN(12<<10))...)
 	}
-	wait := fmt.Sprint(n%3 != 0) // rocketmq-spring up to 2.2.1 sends false, and its acknowledgements count like all others
-	return m.with(message.PropUniqKey, m.key).with(message.PropWait, wait)
+	return m.with(message.PropUniqKey, m.key).with(message.PropWait, fmt.Sprint(c.waitsForStore(n)))
 }
 
 func subjectOf(body []byte) string { return string(bytes.TrimRight(body, " ")) }
@@ -57,6 +61,17 @@ func (c *client) sendRequest(m *outgoing) *protocol.Command {
 }
 
 func (c *client) send(m *outgoing) response {
+	start := c.env.History.Now()
+	r := c.sendOnce(m)
+	for attempt := 1; attempt < sendAttempts && m.anyQueue && c.retriesSend(r, c.env.History.Now()-start); attempt++ {
+		m.Queue = c.retryQueue(m.via)
+		m.via, m.Resent = m.Queue.Broker, true
+		r = c.sendOnce(m)
+	}
+	return r
+}
+
+func (c *client) sendOnce(m *outgoing) response {
 	if c.sdk.grpc {
 		return c.publish(m)
 	}

@@ -131,7 +131,7 @@ func (p *puller) register(c *client, queues []history.Queue) {
 	if p.broadcast {
 		data.MessageModel = protocol.Broadcasting
 	}
-	if p.fromLast {
+	if p.startsAtEnd(c) {
 		data.ConsumeFromWhere = protocol.ConsumeFromLastOffset
 	}
 	p.omitsSubscription = c.sdk != generic && p.library != litePull
@@ -258,7 +258,7 @@ func (cur *cursor) dropQueue(c *client) {
 	}
 	switch {
 	case !c.alive():
-	case style == goPush && c.sdk != java4 && !cur.own && c.oneIn(2):
+	case style == goPush && !c.sdk.isJava4() && !cur.own && c.oneIn(2):
 		cur.seek(unknownOffset)
 	default:
 		cur.seek(cur.offset)
@@ -295,8 +295,8 @@ func offsetIn(q history.Queue, m *message.Message) int64 {
 func (cur *cursor) loadOffset(c *client) response {
 	r := c.call(c.readable(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.QueryConsumerOffset,
 		&protocol.QueryConsumerOffsetHeader{ConsumerGroup: cur.group, Topic: cur.queue.Topic, QueueID: cur.queue.ID})))
-	notFound := r.Code == protocol.QueryNotFound || (c.sdk == java4 && r.Code > 0) // Java 4.x takes any error for "no offset"
-	if notFound && cur.fromLast {
+	notFound := r.Code == protocol.QueryNotFound || (c.sdk.isJava4() && r.Code > 0) // Java 4.x takes any error for "no offset"
+	if notFound && cur.startsAtEnd(c) && !message.IsRetryTopic(cur.queue.Topic) {
 		notFound = false
 		r = c.call(c.master(cur.queue.Broker), addressed(cur.queue, protocol.NewRequest(protocol.GetMaxOffset,
 			&protocol.GetMaxOffsetHeader{Topic: cur.queue.Topic, QueueID: cur.queue.ID})))

@@ -77,15 +77,18 @@ var generic = &sdk{name: "generic", language: protocol.LangJava, version: client
 	timeout: requestTimeout, suspend: pullSuspend, pollTimeout: requestTimeout + pullSuspend, backoff: errorBackoff,
 	heartbeat: heartbeatInterval, rebalance: 3 * time.Second, lockRenewal: 10 * time.Second}
 
-// The remoting clients: Java 4.9.7 and 5.5.0, and Go 2.1.2.
+// The remoting clients: Java 4.9.7 and 5.5.0, Go 2.1.2, and rocketmq-spring 2.2.1, which wraps Java 4.9.
 var (
 	java4  = &sdk{name: "java4", language: protocol.LangJava, version: 407, push: goPush, intervals: remotingIntervals(15 * time.Second)}
 	java5  = &sdk{name: "java5", language: protocol.LangJava, version: clientVersion, pops: true, intervals: remotingIntervals(15 * time.Second)}
 	golang = &sdk{name: "go", language: protocol.LangGo, version: 317, push: goPush, intervals: remotingIntervals(20 * time.Second)}
+	spring = &sdk{name: "spring", language: protocol.LangJava, version: 395, push: goPush, intervals: remotingIntervals(15 * time.Second)}
 )
 
+func (s *sdk) isJava4() bool { return s == java4 || s == spring }
+
 var sdks = []*sdk{
-	generic, java4, java5, golang,
+	generic, java4, java5, golang, spring,
 	{name: "grpc-java", grpc: true, language: protocol.LangJava, release: "5.2.0", intervals: grpcIntervals, marksChecks: true},
 	{name: "grpc-go", grpc: true, language: protocol.LangGo, release: "5.1.4", intervals: grpcIntervals, reopen: reopensAtNextSync},
 	{name: "grpc-python", grpc: true, language: protocol.LangPython, release: "5.1.2", intervals: grpcIntervals, marksChecks: true,

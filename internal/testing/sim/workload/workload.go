@@ -35,6 +35,8 @@ type Env struct {
 	RemoteProxy string
 	// Choices has the libraries and paths, by workload.
 	Choices map[string]Choice
+	// Defaults says that the libraries keep their defaults for WAIT, retries and start positions.
+	Defaults bool
 	// Credentials sign the requests, unless they are empty.
 	Credentials remoting.Credentials
 
@@ -57,8 +59,12 @@ type Workload struct {
 	// Archive says that it reads messages after retention has deleted their commit log files.
 	Archive bool
 
-	start func(*load)
+	keysOptional bool // it also runs without its Keys
+	start        func(*load)
 }
+
+// NeedsKeys reports whether the workload cannot run on Brokers with the default configuration.
+func (w Workload) NeedsKeys() bool { return w.Archive || (len(w.Keys) > 0 && !w.keysOptional) }
 
 var (
 	recallKeys = map[string]string{"recallMessageEnable": "true"}
@@ -75,8 +81,8 @@ var workloads = []Workload{
 	{Name: "scheduled", start: scheduled},
 	{Name: "recall", start: recall, Keys: recallKeys},
 	{Name: "recall-backlog", start: recallBacklog, Keys: recallKeys, Heavy: true},
-	{Name: "transaction", start: transaction, Keys: map[string]string{"transactionCheckMax": "1000"}},
-	{Name: "transaction-slow", start: slowTransaction, Keys: map[string]string{"transactionCheckMax": "1000"}},
+	{Name: "transaction", start: transaction, Keys: map[string]string{"transactionCheckMax": "1000"}, keysOptional: true},
+	{Name: "transaction-slow", start: slowTransaction, Keys: map[string]string{"transactionCheckMax": "1000"}, keysOptional: true},
 	{Name: "retry", start: retry},
 	{Name: "own-offsets", start: ownOffsets},
 	{Name: "late-restart", start: lateRestart},
