@@ -73,6 +73,10 @@ var replicationLedger = []Entry{
 		"A new master creates, with default settings, a topic that it has messages of but no configuration, unless it knows of its deletion. " +
 			"Apache RocketMQ creates none.",
 		"Consumers could not read the acknowledged messages of a new topic.", nil},
+	{"ha-acting-resets", "replication", Deliberate,
+		"With enableSlaveActingMaster, a master applies an offset reset, but returns FLUSH_SLAVE_TIMEOUT unless every rocketd slave of its last " +
+			"10 minutes confirms it. Apache RocketMQ waits for no slave.",
+		"An acting master without the reset would undo it, and the group would not get the messages again.", nil},
 	{"ha-acting-forwards", "replication", Deliberate,
 		"A master flushes each message that a rocketd acting master forwards, and waits up to 20 s for a connected slave, in every mode. " +
 			"A synchronous master then fails the request. Apache RocketMQ treats it as an ordinary send.",

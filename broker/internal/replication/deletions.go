@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // deletions.go: a static master acknowledges the deletion of a topic or consumer group only when all its slaves have it. A slave
-// without it would serve the deleted messages, and its offsets would skip those of a recreated topic. Deviation: LEDGER.md,
-// ha-deletions.
+// without it would serve the deleted messages, and its offsets would skip those of a recreated topic. With enableSlaveActingMaster,
+// so does an offset reset. Deviations: LEDGER.md, ha-deletions and ha-acting-resets.
 
 package replication
 
@@ -28,6 +28,12 @@ func isDeletion(req *protocol.Command) bool {
 		return true
 	}
 	return false
+}
+
+// needsAllSlaves reports whether a slave without the change would make consumers skip messages. An acting master without a reset
+// accepts the group's old offsets, and returns them to the master.
+func (m *Manager) needsAllSlaves(req *protocol.Command) bool {
+	return isDeletion(req) || (m.cfg.ActingMaster && req.Code == protocol.InvokeBrokerToResetOffset)
 }
 
 // reportingSlaves has the slaves that have reported a metadata version within slaveExpiry, even if they are down now. Java
@@ -69,7 +75,7 @@ func (n *node) saveReportingSlaves(saved *slaveAddrs) {
 
 // awaitChange waits until enough replicas have the metadata version of an admin request.
 func (m *Manager) awaitChange(ctx context.Context, req *protocol.Command, version int64) error {
-	if m.MayFollowMaster() || !isDeletion(req) {
+	if m.MayFollowMaster() || !m.needsAllSlaves(req) {
 		return m.awaitVersion(ctx, version)
 	}
 	return m.awaitSlaves(ctx, func() (bool, []int64) {
