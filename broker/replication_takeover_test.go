@@ -43,7 +43,8 @@ func newActingPair(t *testing.T) *virtualPair {
 func TestATakeoverKeepsTheChangesThatTheSlaveHasMissed(t *testing.T) {
 	for name, change := range map[string]func(p *virtualPair){
 		"reset": func(p *virtualPair) {
-			p.mustCall(protocol.InvokeBrokerToResetOffset, "topic=T group=G timestamp=0 isForce=true queueId=0 offset=0", "")
+			code := p.serve(p.master, protocol.InvokeBrokerToResetOffset, "topic=T group=G timestamp=0 isForce=true queueId=0 offset=0")
+			require.Equal(p.t, protocol.FlushSlaveTimeout, code, "an acting master could undo the reset")
 		},
 		"deletion": (*virtualPair).deleteWithoutSlave,
 	} {
