@@ -142,6 +142,9 @@ func (c *cluster) checkInSync(g *group) error {
 		}
 	}
 	g.replicated = end
+	if master == g.master && len(slaves) > 0 && master.disk.hadSlaveAt == 0 {
+		master.disk.hadSlaveAt = c.history.Now()
+	}
 	return c.checkSyncStateSetIsFull(g)
 }
 

@@ -20,9 +20,11 @@ const minFsync = 100 * time.Microsecond
 type disk struct {
 	files *vfs.Mem
 	raft  map[string]*raftState // by directory
+	// hadSlaveAt is when a slave was first seen in sync with the fixed master on this disk, or 0.
+	hadSlaveAt time.Duration
 }
 
-func newDisk() disk { return disk{vfs.NewMem(), map[string]*raftState{}} }
+func newDisk() disk { return disk{files: vfs.NewMem(), raft: map[string]*raftState{}} }
 
 // losePower drops some of the changes that were not fsynced, or all of them.
 func (d *disk) losePower(r *rand.Rand) {

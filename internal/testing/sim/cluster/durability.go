@@ -45,7 +45,7 @@ func (c *cluster) checkDurable(r workload.Record) {
 		master.group.acknowledged = r
 		c.checkSlavesTrailFsync(master, r.PhyOffset)
 	}
-	required, copies := c.requiredCopies(r), 1
+	required, copies := c.requiredCopies(master, r), 1
 	for _, h := range master.group.replicas {
 		if copies < required && h != master && c.hasRecord(h, r, elected) {
 			copies++
@@ -145,12 +145,14 @@ func (c *cluster) checkSlavesTrailFsync(master *host, from int64) {
 	}
 }
 
-func (c *cluster) requiredCopies(r workload.Record) int {
+func (c *cluster) requiredCopies(master *host, r workload.Record) int {
 	switch {
 	case r.Delivered: // the master may be alone in the SyncStateSet
 		return 1
 	case c.plan.Defaults && c.plan.Mode.FailsOver(): // a majority of three, but a group of two goes on alone
 		return c.plan.Replicas - 1
+	case c.plan.Defaults && (master.disk.hadSlaveAt == 0 || r.Requested < master.disk.hadSlaveAt): // a new or promoted master
+		return 1
 	case c.syncReplication(), c.plan.Mode.FailsOver() && cmp.Or(c.plan.Keys["minInSyncReplicas"], c.plan.Keys["inSyncReplicas"]) != "1":
 		return 2
 	}

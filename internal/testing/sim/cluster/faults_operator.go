@@ -52,7 +52,7 @@ func (f *fault) makeMaster(h *host) {
 func (f *fault) swapRoles(slave *host) {
 	old := slave.group.master
 	slave.stop()
-	slave.group.master = slave
+	slave.group.master, slave.disk.hadSlaveAt = slave, 0
 	f.history.AddMaster(slave.group.name, slave.addr())
 	slave.recordDown(history.Promotion, "")
 	slave.downFor(f.delay(2000))
