@@ -329,6 +329,7 @@ func TestADelayedSyncStateSetChangeLosesNothing(t *testing.T) {
 func TestASlaveWithoutControllerDoesNotBlockTheMaster(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newControlledGroup(t, 3)
+		g.mustAdmin(g.members[0], protocol.UpdateBrokerConfig, "", "minInSyncReplicas=1")
 		g.controller.stop()
 		g.members[1].stop()
 		g.members[1].configure = func(cfg *Config) { cfg.ControllerAddr = "10.0.0.8:9878" }

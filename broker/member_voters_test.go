@@ -79,6 +79,7 @@ func TestABrokerIsReplacedOnline(t *testing.T) {
 func TestTheOnlyInSyncReplicaIsNotRemoved(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g := newMemberGroup(t)
+		g.mustAdmin(g.members[0], protocol.UpdateBrokerConfig, "", "inSyncReplicas=1")
 		g.stallReplication(true)
 		testkit.Eventually(t, func() bool {
 			return g.send(g.members[0], "<two>") == nil && g.voterStates(g.members[0]) == "1 leader in-sync;2 voter;3 voter;"

@@ -38,7 +38,11 @@ func (p *pair) loseConfig() {
 func (p *pair) serveNames(addr string, otherMasters ...string) {
 	mux, lane := remoting.NewMux(zerolog.Nop()), remoting.NewLane("all", 100, false)
 	remoting.Handle(mux, protocol.GetBrokerMemberGroup, lane, func(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
-		c.SetBody(fmt.Appendf(nil, `{"brokerMemberGroup":{"brokerAddrs":{1:"slave:%d"}}}`, cmp.Or(p.slavePort.Load(), 10911)))
+		second := ""
+		if p.listsSecond.Load() {
+			second = `,2:"second:10911"`
+		}
+		c.SetBody(fmt.Appendf(nil, `{"brokerMemberGroup":{"brokerAddrs":{1:"slave:%d"%s}}}`, cmp.Or(p.slavePort.Load(), 10911), second))
 		return nil, nil
 	})
 	remoting.Handle(mux, protocol.GetRouteInfoByTopic, lane, func(context.Context, *remoting.Call, *protocol.Empty) (*protocol.Empty, error) {

@@ -63,6 +63,7 @@ func TestASlaveThatDoesNotNameItsHAConnectionIsInSyncWhileItRequestsMetadata(t *
 			withVirtualTime(t, func(t *testing.T) {
 				p := newVirtualPair(t)
 				p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")
+				p.listsSecond.Store(true)
 				p.run(vfs.NewMem(), func(c *Config) {
 					c.BrokerID, c.BrokerRole, c.BindAddress, c.HAMasterAddress = 2, store.Slave, "second", "0.0.0.0:10912"
 				})

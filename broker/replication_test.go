@@ -48,6 +48,7 @@ type pair struct {
 	haConnects            atomic.Int32 // how often the slave has opened an HA connection
 	resetDialback         atomic.Bool  // the next dialback finds its connection reset
 	slavePort             atomic.Int32 // the slave's port in the responses of serveNames; 0 for the default
+	listsSecond           atomic.Bool  // serveNames also lists the slave 2 on the host "second"
 }
 
 // newPair starts both Brokers. The test must run in withVirtualTime.

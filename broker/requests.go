@@ -315,6 +315,7 @@ func (b *Broker) statusRequests(m *remoting.Mux, l lanes, lists listGuard) {
 	remoting.Handle(m, protocol.GetTimerCheckPoint, l.admin, b.timerCheckPoint, remoting.NeedsCluster(protocol.Get))
 	remoting.Handle(m, protocol.GetTimerMetrics, l.admin, emptyTimerMetrics, remoting.NeedsList(protocol.ResourceTopic))
 	remoting.Handle(m, protocol.GetBrokerHAStatus, l.admin, b.replication.HAStatus, remoting.NeedsCluster(protocol.Get))
+	remoting.Handle(m, protocol.ForgetSlave, l.admin, b.replication.ForgetSlave, remoting.NeedsCluster(protocol.Update))
 
 	// The handlers are in internal/replication/acting.go, takeover.go.
 	remoting.Handle(m, protocol.NotifyMinBrokerIDChange, l.admin, b.replication.MinBrokerIDChanged, remoting.NeedsCluster(protocol.Update))

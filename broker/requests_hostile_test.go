@@ -145,6 +145,7 @@ func goodRequests(stored, half, givenUp *message.Message) map[int32]goodRequest 
 		protocol.GetBrokerHAStatus:                    {},
 		protocol.NotifyMinBrokerIDChange:              {"minBrokerId=1 minBrokerAddr=192.0.2.1:10911", ""},
 		protocol.ExchangeBrokerHAInfo:                 {"masterHaAddress=192.0.2.1:10912 masterAddress=192.0.2.1:10911 masterFlushOffset=0", ""},
+		protocol.ForgetSlave:                          {},
 		protocol.GetVoters:                            {"", ""},
 		protocol.UpdateVoters:                         {"remove=2", ""},
 		protocol.ControllerElectMaster:                {"clusterName=C brokerName=b brokerId=2 designateElect=true", ""},

@@ -14,7 +14,6 @@ import (
 	"rocketd/broker/internal/groupcommit"
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/internal/stats"
-	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -58,8 +57,8 @@ func (s *pendingSend) free() {
 
 // enqueueSend queues a validated send, so that storeSends stores it together with the others from its connection.
 func (b *Broker) enqueueSend(ctx context.Context, c *remoting.Call, h *protocol.SendHeader, s *pendingSend) error {
-	if _, enough := b.replication.RequiredReplicas(); !enough && !c.Request().IsOneway() { // nobody would see the rejection
-		return failure.Replicas.Errorf(protocol.SystemError, "in-sync replicas not enough")
+	if err := b.replication.CheckEnoughReplicas(); err != nil && !c.Request().IsOneway() { // nobody would see the rejection
+		return err
 	}
 	c.Note, s.static = s, b.static.Queues(h.Topic, h.Logical)
 	if s.dedup.HasWindow() {

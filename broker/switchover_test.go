@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/internal/switchover"
 	"rocketd/internal/model/rpc"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
@@ -81,6 +82,7 @@ func (g *memberGroup) awaitAllInSync() {
 		state, _, _ := m.voter.Look()
 		return len(state.InSync) == len(g.members) && len(state.Unconfirmed) == 0 && state.Master.Broker == int64(m.host[len(m.host)-1]-'0')
 	}, "all replicas are in sync")
+	time.Sleep(switchover.RetryInterval) // virtual time, in which the master notices that it accepts sends
 }
 
 // staleClient keeps one connection to one Broker, like a client that has not refreshed its route. It never reconnects.

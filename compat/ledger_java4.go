@@ -6,10 +6,10 @@ package compat
 
 var java4Ledger = []Entry{
 	{"java4-sync-master", "java4", Deliberate,
-		"A SYNC_MASTER waits for a slave only with inSyncReplicas=2 or more, and warns at startup if the key is not set. 4.9 always waits.",
-		"Same as 5.x, where a SYNC_MASTER can run without a slave.", nil},
+		"Without inSyncReplicas, a SYNC_MASTER waits for a slave only once it has had one (ha-default-replicas). 4.9 always waits.",
+		"In 5.x a SYNC_MASTER can run without a slave.", nil},
 	{"java4-slave-down", "java4", Deliberate,
-		"A send that waits for a slave which is down gets FLUSH_SLAVE_TIMEOUT after slaveTimeout. 4.9 returns SLAVE_NOT_AVAILABLE at once, " +
+		"With inSyncReplicas=2, a send whose slave is down gets FLUSH_SLAVE_TIMEOUT after slaveTimeout. 4.9 returns SLAVE_NOT_AVAILABLE at once, " +
 			"also if the slave lags by haSlaveFallbehindMax. Both store the message.",
 		"Same as 5.x: the send succeeds if the slave returns in time.", nil},
 	{"java4-slave-read", "java4", Deliberate,

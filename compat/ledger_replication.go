@@ -98,6 +98,15 @@ var replicationLedger = []Entry{
 			"minute, omits forbidden topics, and overwrites those offsets.",
 		"Consumer groups must not be rewound by a failover.", nil},
 	{"ha-lost-metadata", "replication", Deliberate, "A master that has lost a metadata file restores it from a slave, and its slaves stop replicating metadata until then. In Apache RocketMQ the master starts with an empty table, and its slaves replicate that.", "Topics, groups, offsets and users survive the loss of a file.", nil},
+	{"ha-default-replicas", "replication", Deliberate,
+		"Without inSyncReplicas, a SYNC_MASTER that has had a slave needs it: while none is in sync, sends are stored and get SLAVE_NOT_AVAILABLE " +
+			"at once, until the additional command mqadmin forgetSlave (request 9465). An elected group of three or more Brokers needs two replicas. " +
+			"getBrokerConfig shows 0 for an unset inSyncReplicas or minInSyncReplicas. Apache RocketMQ 5.x defaults to 1, and takes 0 for 1.",
+		"A message that only the master has is lost in a promotion or with the master's disk.", nil},
+	{"ha-stray-slave", "replication", Deliberate,
+		"A fixed master with NameServers counts only slaves that are registered under its brokerName and brokerClusterName. It must be able " +
+			"to reach a Java slave, or one behind NAT, at its registered address. Apache RocketMQ counts every connection to the HA port.",
+		"Nobody would promote another group's Broker that has this master in haMasterAddress.", nil},
 	{"controller-mode-acks", "replication", Deliberate, "With enableControllerMode a send is acknowledged when all in-sync replicas have it on disk, whatever allAckInSyncStateSet and flushDiskType are. By default Apache RocketMQ waits for no slave. A slave leaves the SyncStateSet after lagging for 2 s; haMaxTimeSlaveNotCatchup and checkSyncStateSetPeriod have no effect. While no controller confirms that, sends are rejected.", "A failover must not lose an acknowledged message, and sends wait for a lagging slave until it has left.", nil},
 	{"slow-slave", "replication", Deliberate,
 		"Unless allAckInSyncStateSet=true, an elected master that needs two or more replicas removes a slow slave from the SyncStateSet " +

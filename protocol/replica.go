@@ -13,6 +13,9 @@ type HAStatus struct {
 	InSyncSlaveNums          int            `json:"inSyncSlaveNums"`
 	HAConnectionInfo         []HAConnection `json:"haConnectionInfo"`
 	HAClientRuntimeInfo      HAClient       `json:"haClientRuntimeInfo"`
+
+	// SlaveNotAvailable says that a rocketd master needs a slave because it has had one, and that none is in sync.
+	SlaveNotAvailable bool `json:"slaveNotAvailable,omitempty"`
 }
 
 // HAConnection is a slave, as its master sees it.
@@ -24,7 +27,8 @@ type HAConnection struct {
 	TransferredByteInSecond int64  `json:"transferredByteInSecond"`
 	TransferFromWhere       int64  `json:"transferFromWhere"`
 
-	Slow *SlowSlave `json:"slow,omitempty"` // only from an elected rocketd master
+	Slow      *SlowSlave `json:"slow,omitempty"`      // only from an elected rocketd master
+	Uncounted bool       `json:"uncounted,omitempty"` // a fixed rocketd master does not know this Broker as its slave
 }
 
 // SlowSlave describes a slave that has recently acknowledged much later than a majority of the replicas.
@@ -62,6 +66,10 @@ type SlaveSettings struct {
 
 	Stale  bool   `json:"stale,omitempty"`  // the slave keeps failing to replicate the master's metadata
 	HAAddr string `json:"haAddr,omitempty"` // local address of the slave's HA connection
+
+	// The sender's brokerClusterName and id, also in a mere query. A slave of 0.3.0 sends neither.
+	Cluster string `json:"cluster,omitempty"`
+	SlaveID int64  `json:"slaveId,omitempty"`
 }
 
 // MasterSettings is the master's response to SlaveSettings.

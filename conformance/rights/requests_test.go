@@ -32,6 +32,7 @@ var notInJava = []request{
 	{protocol.GetHistory, "topicName=T seconds=60", "", "Cluster: Get", ""},
 	{protocol.GetRates, "", "", "Cluster: Get", ""},
 	{protocol.ReportRejections, "", `{"port":8081}`, "Cluster: Update", ""},
+	{protocol.ForgetSlave, "", "", "Cluster: Update", ""},
 	{protocol.GetVoters, "", "", "Cluster: Get", ""},
 	{protocol.UpdateVoters, "remove=2", "", "Cluster: Update", ""},
 }

@@ -29,7 +29,7 @@ type content struct {
 }
 
 // contents has the formats by the number of the first release that wrote them, and then by archive.
-var contents = map[int]map[string][]content{5: since020, 6: since030}
+var contents = map[int]map[string][]content{5: since020, 6: since030, 7: since040}
 
 var since020 = map[string][]content{
 	"alone-stopped": {{"config/timercheck", hasLastEnqueued}},
@@ -121,6 +121,10 @@ var since030 = map[string][]content{
 		{"commitlog/*", matches(`ROCKETD_CHECK_ROLLBACK\x01true`)},
 	},
 	"states/dismissals": {{"names/kvConfig.json", matches(`"broker-silent/broker-a/[^}]*decommissions`)}},
+}
+
+var since040 = map[string][]content{
+	"states/late-slave": {{"1/config/slaveHistory.json", matches(`"hadSlave":true`)}},
 }
 
 // An archive that lacked a format would let the other tests pass without reading it.

@@ -58,6 +58,7 @@ var tableFiles = map[string]tableFile{
 	"consumerOrderInfo.json":  {"table", otherTable},
 	"broadcastClients.json":   {"subscribedAt", otherTable},
 	"slaves.json":             {"", otherTable},
+	"slaveHistory.json":       {"", otherTable},
 	"rewinds.json":            {"", otherTable},
 	"tableManifest.json":      {"", otherTable},
 	"popsAtSlave.json":        {"", otherTable},

@@ -258,7 +258,7 @@ func Names() []string {
 }
 
 func allCommands() []*command {
-	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand()})
+	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand()})
 }
 
 func find(name string) *command {

@@ -90,8 +90,9 @@ type Client struct {
 	cfg      Config
 	quorum   *quorum
 	pollNow  notify.Signal
-	altering chan struct{}         // a semaphore: one change of the SyncStateSet at a time
-	problem  atomic.Pointer[error] // why the last poll failed; nil if it succeeded
+	altering chan struct{}           // a semaphore: one change of the SyncStateSet at a time
+	problem  atomic.Pointer[error]   // why the last poll failed; nil if it succeeded
+	replicas atomic.Pointer[[]int64] // see Replicas
 
 	mu      sync.Mutex
 	changed notify.Broadcast

@@ -113,6 +113,8 @@ func (c *Client) poll(ctx context.Context, r Replica) error {
 		return c.elect(ctx, id, id, r)
 	case len(m.unsure) > 0:
 		return c.repeatSyncStateSet(ctx)
+	case m.leads:
+		c.refreshReplicas(ctx)
 	}
 	return nil
 }
@@ -161,6 +163,9 @@ func (c *Client) fetch(ctx context.Context, id int64, r Replica) (g group, err e
 	case err == nil:
 		if err := c.checkNothingLost(id, g, r); err != nil {
 			return g, err
+		}
+		if g.master == id && !c.Leads() { // before the role begins, because the size of the group decides about sends
+			c.refreshReplicas(ctx)
 		}
 		c.observe(id, g, ownEpoch)
 	}

@@ -160,18 +160,8 @@ func (c *Client) keepAlive(ctx context.Context, master int64, ids []int64) []int
 
 // aliveSlaves returns the slaves whose heartbeats reach the controller.
 func (c *Client) aliveSlaves(ctx context.Context, master int64) (ids []int64, err error) {
-	req := protocol.NewRequest[protocol.Empty](protocol.ControllerGetSyncStateData, nil)
-	if req.Body, err = fastjson.Marshal([]string{c.cfg.BrokerName}); err != nil {
-		return nil, err
-	}
-	resp, err := c.quorum.call(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	var states protocol.SyncStates
-	err = fastjson.Unmarshal(resp.Body, &states)
-	state := states.ReplicasInfoTable[c.cfg.BrokerName]
-	for _, r := range slices.Concat(state.InSyncReplicas, state.NotInSyncReplicas) {
+	replicas, err := c.fetchReplicas(ctx)
+	for _, r := range replicas {
 		if r.Alive && r.BrokerID != master {
 			ids = append(ids, r.BrokerID)
 		}

@@ -59,6 +59,9 @@ type Master struct {
 	epoch    int64 // this master's epoch if it was elected; 0 for a statically configured master
 
 	autoSwitch *autoSwitchMaster // nil outside controller mode
+	members    membership
+	// Awaited reports whether sends wait for the slaves of a fixed master. It may be nil. Set it before Serve.
+	Awaited func() bool
 
 	slaves   atomic.Pointer[[]*replica] // the connected slaves; copy on write, replaced under mu
 	reported notify.Signal              // signaled when a slave has reported an offset or disconnected
@@ -86,6 +89,7 @@ type replica struct {
 	startOffset int64            // the slave's max offset when it connected
 	logged      bool             // the "slave connected" message was logged for this connection
 	report      [reportBytes]byte
+	owner       int64 // the broker id of the slave that has named this connection, or 0; guarded by membership.mu
 
 	ackOffset atomic.Int64 // the slave's max offset
 	next      atomic.Int64 // the next offset to send
@@ -107,12 +111,14 @@ type Replica struct {
 	Has            int64    // the commit log offset that the slave has acknowledged
 	Next           int64    // the next commit log offset to send to the slave
 	BytesPerSecond int64
+	Counts         bool // the connection counts as a replica; see counting.go
 }
 
 // NewMaster returns a master without slaves. onAck is called after each offset report of a slave.
 func NewMaster(log Log, settings func() *Settings, clock clockwork.Clock, logger zerolog.Logger, onAck func()) *Master {
 	m := &Master{log: log, settings: settings, clock: clock, logger: logger, onAck: onAck, reported: notify.NewSignal(), stalled: map[string]bool{}, disconnected: map[string]time.Time{}}
 	m.slaves.Store(new([]*replica))
+	m.members.changed = notify.NewSignal()
 	return m
 }
 
@@ -126,36 +132,13 @@ func (m *Master) Appended() {
 	}
 }
 
-// Copied returns the highest offset that at least n slaves have acknowledged, or -1 if fewer are connected.
-func (m *Master) Copied(n int) int64 {
-	slaves := *m.slaves.Load()
-	if n < 1 || n > len(slaves) {
-		return -1
-	}
-	ends := make([]int64, len(slaves))
-	for i, r := range slaves {
-		ends[i] = r.ackOffset.Load()
-	}
-	slices.Sort(ends)
-	return ends[len(ends)-n]
-}
-
-// CopiedTo returns how many slaves have acknowledged phyOffset.
-func (m *Master) CopiedTo(phyOffset int64) (n int) {
-	for _, r := range *m.slaves.Load() {
-		if r.ackOffset.Load() >= phyOffset {
-			n++
-		}
-	}
-	return n
-}
-
 // Slaves returns the connected slaves, the oldest connection first.
 func (m *Master) Slaves() []Replica {
 	slaves := *m.slaves.Load()
-	all := make([]Replica, len(slaves))
+	all, counting := make([]Replica, len(slaves)), m.appendCounted(nil)
 	for i, r := range slaves {
 		all[i] = Replica{Addr: r.addr, Who: r.handshake, Has: r.ackOffset.Load(), Next: r.next.Load(), BytesPerSecond: r.speed.lastSecond(m.clock.Now())}
+		all[i].Counts = slices.ContainsFunc(counting, func(c counted) bool { return c.slave == r })
 	}
 	return all
 }
@@ -333,6 +316,7 @@ func (m *Master) join(r *replica, offset int64) {
 	r.startOffset = offset
 	joined := append(slices.Clone(*m.slaves.Load()), r)
 	m.slaves.Store(&joined)
+	m.members.changed.Notify()
 	m.lastRejection = ""
 }
 
@@ -362,8 +346,7 @@ func (m *Master) leave(r *replica) bool {
 	if at < 0 {
 		return false
 	}
-	left := slices.Delete(slices.Clone(slaves), at, at+1)
-	m.slaves.Store(&left)
+	m.setSlaves(slices.Delete(slices.Clone(slaves), at, at+1), r)
 	maps.DeleteFunc(m.disconnected, func(_ string, at time.Time) bool { return m.clock.Since(at) >= disconnectGrace })
 	if len(m.disconnected) < maxStalled {
 		m.disconnected[rpc.Host(r.addr)] = m.clock.Now()
@@ -419,7 +402,7 @@ func (m *Master) transfer(ctx context.Context, r *replica) error {
 		}
 		written = m.clock.Now()
 		pause := r.speed.add(written, int(end-next), settings)
-		if settings.InSyncReplicas <= 1 && m.epoch == 0 && end == m.log.Marks().Appended {
+		if awaited := settings.InSyncReplicas > 1 || m.epoch != 0 || (m.Awaited != nil && m.Awaited()); !awaited && end == m.log.Marks().Appended {
 			pause = max(pause, batchDelay)
 		}
 		if pause > 0 {

@@ -27,13 +27,15 @@ type Settings struct {
 	// With `haFlowControlEnable`: the maximum replication rate per slave, in bytes per second.
 	MaxHATransferByteInSecond int64 `conf:"maxHaTransferByteInSecond,hot"`
 
-	// With `SYNC_MASTER`: how many replicas, including the master, must have a message before its send is acknowledged.
+	// With `SYNC_MASTER` or an elected master: how many replicas, including the master, must have a message before its send is
+	// acknowledged. 0 selects the [default](reference/replication.md#required-replicas): 2 for a `SYNC_MASTER` that has had a
+	// slave and for an elected group of three or more Brokers, otherwise 1.
 	InSyncReplicas int32 `conf:"inSyncReplicas,hot"`
-	// The minimum to which `enableAutoInSyncReplicas` lowers the number of required replicas. In controller mode, sends
-	// are rejected while fewer replicas are in sync.
+	// The minimum to which `enableAutoInSyncReplicas` lowers the number of required replicas, where 0 means 1. In controller
+	// mode, sends are rejected while fewer replicas are in sync, and 0 selects the default of `inSyncReplicas`.
 	MinInSyncReplicas int32 `conf:"minInSyncReplicas,hot"`
-	// With `enableSlaveActingMaster`: while fewer than `inSyncReplicas` replicas are in sync, sends require only those,
-	// but at least `minInSyncReplicas`.
+	// With `enableSlaveActingMaster`, or without `inSyncReplicas`: while too few replicas of a `SYNC_MASTER` are in sync, sends
+	// require only those, but at least `minInSyncReplicas`.
 	EnableAutoInSyncReplicas bool `conf:"enableAutoInSyncReplicas,hot"`
 	// Milliseconds that a send waits for slaves before it returns FLUSH_SLAVE_TIMEOUT. The message remains stored.
 	SlaveTimeout int32 `conf:"slaveTimeout,hot"`
@@ -47,12 +49,11 @@ const (
 	maxReplicas   = 64
 )
 
-// DefaultSettings returns Java's defaults.
+// DefaultSettings returns Java's defaults, except that the numbers of replicas are not set.
 func DefaultSettings() Settings {
 	return Settings{
 		HASendHeartbeatInterval: 5_000, HAHousekeepingInterval: 20_000, HATransferBatchSize: 32 << 10, HAMaxGapNotInSync: 256 << 20,
-		MaxHATransferByteInSecond: 100 << 20,
-		InSyncReplicas:            1, MinInSyncReplicas: 1, SlaveTimeout: 3_000,
+		MaxHATransferByteInSecond: 100 << 20, SlaveTimeout: 3_000,
 	}
 }
 

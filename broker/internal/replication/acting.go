@@ -180,7 +180,7 @@ func (m *Manager) ActsAsMaster() bool { return m.slave == nil || m.slave.mode.is
 // CancelDurability is Durability for a record that cancels a delivery. An acting master without that record would deliver
 // anyway, so even an asynchronous master waits for its slave.
 func (m *Manager) CancelDurability() groupcommit.For {
-	if m.cfg.ActingMaster && (m.hasSavedSlaves.Load() || len(m.ha.Slaves()) > 0) {
+	if m.cfg.ActingMaster && (m.hasSavedSlaves.Load() || m.ha.Copied(1) >= 0) {
 		return m.Durability() | groupcommit.Slaves
 	}
 	return m.Durability()

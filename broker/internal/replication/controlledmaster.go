@@ -6,6 +6,7 @@
 package replication
 
 import (
+	"cmp"
 	"time"
 
 	"rocketd/broker/internal/ha"
@@ -58,15 +59,36 @@ func (c *ControllerMode) isConfirmedMaster() bool { return c.client.IsConfirmedM
 
 func (c *ControllerMode) minInSync() int {
 	s := c.Settings()
+	byDefault := s.defaultInSync(c.brokers())
+	inSync := cmp.Or(s.InSyncReplicas, byDefault)
 	if s.AllAck {
-		return int(s.MinInSyncReplicas)
+		return int(cmp.Or(s.MinInSyncReplicas, min(inSync, byDefault)))
 	}
-	return int(max(s.MinInSyncReplicas, s.InSyncReplicas))
+	return int(max(s.MinInSyncReplicas, inSync))
 }
 
-// mayJoin rejects learners.
+// brokers returns the size of the replica group in the controller's record, without the learners that this master has seen.
+func (c *ControllerMode) brokers() (n int) {
+	ids, known := c.client.Replicas()
+	if !known {
+		return brokersWithSpare
+	}
+	for _, id := range ids {
+		if _, isLearner := c.learners.Load(id); !isLearner {
+			n++
+		}
+	}
+	return n
+}
+
+// mayJoin rejects learners, and remembers them.
 func (c *ControllerMode) mayJoin(slave *ha.Replica) bool {
-	return slave.Who.Log == election.ControllerLog
+	if slave.Who.Log != election.ControllerLog {
+		c.learners.Store(slave.Who.Broker, struct{}{})
+		return false
+	}
+	c.learners.Delete(slave.Who.Broker)
+	return true
 }
 
 func (c *ControllerMode) keepsLagging(lagging []int64, elapsed time.Duration) bool {

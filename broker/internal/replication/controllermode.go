@@ -7,6 +7,7 @@ package replication
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,8 @@ type ControllerClient interface {
 	IsConfirmedMaster() bool
 	// DiscardIdentity drops the broker id. The new one is not in the SyncStateSet.
 	DiscardIdentity() error
+	// Replicas returns the broker ids that the controller has for this replica group, if it has told this master.
+	Replicas() (ids []int64, known bool)
 	// RoleChanged triggers a query to the controller.
 	RoleChanged()
 	// YieldIfPartitioned decides masterRules.keepsLagging, and may request a failover.
@@ -51,6 +54,7 @@ type ControllerMode struct {
 	// confirmOffset is a record boundary on a master. On the slave of a Java master it is the last one received.
 	confirmOffset atomic.Int64
 	javaMaster    atomic.Bool // the master of this slave is a Java Broker
+	learners      sync.Map    // the broker ids of the slaves that have connected with asyncLearner
 }
 
 // NewControllerEpoch returns the current epoch according to the controller, and its mode.

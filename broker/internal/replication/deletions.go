@@ -56,6 +56,12 @@ func (s *reportingSlaves) add(now time.Time, ids ...int64) {
 	}
 }
 
+func (s *reportingSlaves) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.lastSeen)
+}
+
 // ids returns the sorted broker ids.
 func (s *reportingSlaves) ids(now time.Time) []int64 {
 	s.mu.Lock()

@@ -17,7 +17,7 @@ func (m *Manager) SendDurability(req *protocol.Command) groupcommit.For {
 	if !IsForwarded(req) {
 		return missing
 	}
-	if m.ha.CopiedTo(m.maxOffset()-m.Settings().HAMaxGapNotInSync) > 0 { // a slave that is being rebuilt must not stop the deliveries
+	if m.inSyncSlaves() > 0 { // a slave that is being rebuilt must not stop the deliveries
 		missing |= groupcommit.Slaves
 	}
 	return missing | groupcommit.Disk

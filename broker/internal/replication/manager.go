@@ -133,6 +133,7 @@ type node struct {
 
 	ha             *ha.Master    // serves this Broker's slaves; a static slave can have slaves, too
 	confirm        staticConfirm // used only by a static master
+	history        slaveHistory  // used only by a static master
 	awaitsSlave    atomic.Bool   // crash recovery waits without a time limit; see recovery.go
 	versions       versionTracker
 	reporting      reportingSlaves
@@ -183,7 +184,7 @@ type Manager struct {
 func New(cfg Config, deps Deps, epoch *Epoch) *Manager {
 	n := &node{Deps: deps, cfg: cfg, epoch: epoch, online: make(chan struct{}), versions: newVersionTracker(), credentials: replicaCredentials(&cfg)}
 	n.leases.saving = make(chan struct{}, 1)
-	n.firstSlave = notify.NewSignal()
+	n.firstSlave, n.history.begun = notify.NewSignal(), notify.NewSignal()
 	n.dialbacks = newDialbackCache(n.Clock)
 	m := &Manager{node: n, createdMs: n.Clock.Now().UnixMilli()}
 	n.tables = m.replicatedTables()
@@ -236,6 +237,7 @@ func (m *Manager) Open(s *store.Store) (err error) {
 		return err
 	}
 	m.store, m.startOffset = s, s.Marks().Appended
+	m.openSlaveHistory()
 	m.open()
 	return nil
 }
@@ -253,14 +255,14 @@ func (m *Manager) Prepare() error {
 		return nil
 	}
 	l, err := m.Links.Listen(m.Listen)("tcp", m.cfg.HABindAddr)
-	switch {
+	switch most, _ := m.staticReplicas(); {
 	case err == nil:
 		m.listener = l
 		if m.cfg.AccessControl && !m.Links.Enforcing() {
 			m.Log.Warn().Str("address", m.cfg.HABindAddr).
 				Msg("the HA port is not authenticated, so any client that reaches it can read all messages: innerLinkMode=enforcing closes it")
 		}
-	case m.cfg.BrokerRole == store.SyncMaster && m.Settings().InSyncReplicas > 1 || m.epoch != nil:
+	case most > 1 || m.epoch != nil:
 		return err
 	default:
 		m.Log.Warn().Err(err).Msg("failed to open the HA port: slaves cannot replicate from this Broker")
@@ -338,8 +340,11 @@ func (m *Manager) PeerClosed(peer uint64) {
 // ParkUntilDurable delays a response until the commit log up to endOffset is fsynced, replicated, or both, as waitFor
 // specifies. The handler must then return remoting.Parked immediately.
 func (m *Manager) ParkUntilDurable(c *remoting.Call, waitFor groupcommit.For, endOffset int64, header any) {
-	replicas, _ := m.RequiredReplicas()
-	m.Pending.Add(c, header, endOffset, waitFor, max(replicas-1, 1))
+	if waitFor = m.skipMissingSlave(c, waitFor); waitFor == 0 {
+		remoting.ReplyAll([]remoting.Response{{Call: c, Header: header}})
+		return
+	}
+	m.Pending.Add(c, header, endOffset, waitFor, max(m.requiredReplicas()-1, 1))
 	if waitFor&groupcommit.Disk != 0 {
 		if flushed := m.store.Marks().Flushed; flushed >= endOffset { // the fsync ended before Add
 			m.OnFlush(flushed, nil)

@@ -390,7 +390,7 @@ func (s *slave) watchVersion(ctx context.Context) error {
 // reportVersion sends the master this slave's metadata version, and waits up to wait for a different one.
 func (s *slave) reportVersion(ctx context.Context, wait time.Duration) (protocol.MasterSettings, error) {
 	report := protocol.SlaveSettings{BrokerID: s.cfg.BrokerID, Change: s.confirmed.Load(), WaitMs: wait.Milliseconds()}
-	report.Stale, report.HAAddr = s.stale.Load(), s.client.LocalAddr()
+	report.Stale = s.stale.Load()
 	return s.pollVersion(ctx, report)
 }
 
@@ -400,6 +400,7 @@ func (s *slave) pollVersion(ctx context.Context, report protocol.SlaveSettings) 
 	req := protocol.NewRequest(protocol.ExchangeBrokerHAInfo, &protocol.HAInfo{})
 	rpc.SetBrokerName(req, s.cfg.BrokerName)
 	req.SetField(extEvictable, "1")
+	report.Cluster, report.SlaveID, report.HAAddr = s.cfg.ClusterName, s.cfg.BrokerID, s.client.LocalAddr()
 	if req.Body, err = fastjson.Marshal(report); err != nil {
 		return master, err
 	}

@@ -39,10 +39,23 @@ func (r *raftMode) awaitsRole() bool                 { return false }
 func (r *raftMode) roleChanged()                     {}
 func (r *raftMode) openMaster()                      {}
 func (r *raftMode) isConfirmedMaster() bool          { return r.epoch.voter.Leads() }
-func (r *raftMode) minInSync() int                   { return int(r.Settings().InSyncReplicas) }
 func (r *raftMode) mayJoin(s *ha.Replica) bool       { return !r.epoch.lacksVote(s.Who.Broker) }
 func (r *raftMode) onConfirm(int64, []store.Arrival) {}
 func (r *raftMode) followsJava() bool                { return false }
+
+func (r *raftMode) minInSync() int {
+	s := r.Settings()
+	if s.InSyncReplicas > 0 {
+		return int(s.InSyncReplicas)
+	}
+	brokers := 0
+	for _, v := range r.epoch.currentVoters() {
+		if v.ID != 0 { // the voter with id 0 is a NameServer
+			brokers++
+		}
+	}
+	return int(s.defaultInSync(brokers))
+}
 
 func (r *raftMode) changeExactly(next election.State) error { return r.epoch.voter.Change(next) }
 

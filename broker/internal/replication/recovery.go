@@ -27,7 +27,6 @@ import (
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
-	"rocketd/store"
 )
 
 const (
@@ -56,12 +55,8 @@ func (m *Manager) CheckRecovered() error {
 
 // dependsOnSlaves reports whether this master acknowledges no message without a slave.
 func (r staticMaster) dependsOnSlaves() bool {
-	settings := r.Settings()
-	replicas := settings.InSyncReplicas
-	if r.cfg.ActingMaster && settings.EnableAutoInSyncReplicas {
-		replicas = min(replicas, settings.MinInSyncReplicas)
-	}
-	return r.cfg.BrokerRole == store.SyncMaster && replicas > 1
+	most, fewest := r.staticReplicas()
+	return min(most, fewest) > 1
 }
 
 // recoverFromSlave copies from a slave the messages that this master lost in a crash, or lacked at its promotion. If it gives up,

@@ -48,7 +48,7 @@ func (r staticRole) Durability() (missing groupcommit.For) {
 	if r.cfg.SyncFlush {
 		missing |= groupcommit.Disk
 	}
-	if required, _ := r.RequiredReplicas(); required > 1 {
+	if r.requiredReplicas() > 1 {
 		missing |= groupcommit.Slaves
 	}
 	return missing
@@ -65,7 +65,7 @@ func (r staticRole) onFlush(int64) {
 func (r staticRole) onAck() { r.Pending.Copied(r.ha.Copied) }
 
 func (r staticRole) isInSync(slave *ha.Replica, maxOffset int64) bool {
-	return maxOffset-slave.Has <= r.Settings().HAMaxGapNotInSync && !r.hasStaleMetadata(slave) && !r.silence.timedOut(slave.Addr)
+	return slave.Counts && maxOffset-slave.Has <= r.Settings().HAMaxGapNotInSync && !r.hasStaleMetadata(slave) && !r.silence.timedOut(slave.Addr)
 }
 
 // hasStaleMetadata reports whether a slave has reported that it fails to replicate metadata. An HA connection carries
@@ -88,7 +88,7 @@ func (r staticRole) hasStaleMetadata(slave *ha.Replica) bool {
 
 // awaitVersion waits until enough slaves have a metadata version. Slaves that report no version are not waited for.
 func (r staticRole) awaitVersion(ctx context.Context, version int64) error {
-	required, _ := r.RequiredReplicas()
+	required := r.requiredReplicas()
 	awaited := 0 // the slaves of a stopping master. One may be promoted next, also if the shutdown has disconnected it
 	return r.awaitSlaves(ctx, func() (bool, []int64) {
 		acked, lagging := r.versions.progress(version)
@@ -110,7 +110,13 @@ type staticMaster struct{ staticRole }
 
 func (staticMaster) AcceptsWrites() bool { return true }
 
-func (r staticMaster) open() { r.takingOver.Store(r.cfg.PreOnline) }
+func (r staticMaster) open() {
+	r.takingOver.Store(r.cfg.PreOnline)
+	r.ha.Awaited = r.needsSlaveByDefault
+	if r.cfg.HasNameServers { // otherwise no Broker is registered, and the replica group is whoever connects
+		r.ha.CountOnlyMembers()
+	}
+}
 
 func (r staticMaster) Recover(ctx context.Context) error {
 	if err := r.recoverFromSlave(ctx); err != nil {
@@ -129,9 +135,15 @@ func (r staticMaster) start(g *run.Group, stages Stages) {
 	slaves := r.loadSlaveAddrs()
 	saved := maps.Clone(slaves.addrs)
 	g.Go(stages.Services, "slave addresses", func(ctx context.Context) error { return r.keepSlaveAddrs(ctx, slaves) })
+	g.Go(stages.Services, "slave history", r.keepSlaveHistory)
+	if r.cfg.HasNameServers {
+		known := maps.Clone(saved)
+		g.Go(stages.Services, "members", func(ctx context.Context) error { return r.verifyMembers(ctx, known) })
+	}
 	g.Go(stages.Services, "silent slaves", r.watchSilence)
 	if r.cfg.BrokerRole == store.SyncMaster {
 		g.Go(stages.Services, "slave lag", r.watchSlaveLag)
+		g.Go(stages.Services, "missing slave", r.watchMissingSlave)
 	}
 	g.Go(stages.Services, "services", func(ctx context.Context) error {
 		if r.cfg.PreOnline {
@@ -142,25 +154,6 @@ func (r staticMaster) start(g *run.Group, stages Stages) {
 		}
 		return r.runMasterServices(ctx, Feature{Name: "lost tables", Master: r.restoreWhenSlaveConnects})
 	})
-}
-
-// RequiredReplicas returns how many replicas, including the master, must have a message before it is acknowledged.
-// enough is false if, with enableSlaveActingMaster, fewer are in sync and the send must be rejected. Without that
-// setting such a send waits for slaveTimeout.
-func (n *node) RequiredReplicas() (required int, enough bool) {
-	if n.cfg.BrokerRole != store.SyncMaster {
-		return 1, true
-	}
-	settings := n.Settings()
-	required = int(settings.InSyncReplicas)
-	if !n.cfg.ActingMaster {
-		return required, true
-	}
-	inSync := 1 + n.ha.CopiedTo(n.maxOffset()-settings.HAMaxGapNotInSync)
-	if settings.EnableAutoInSyncReplicas {
-		required = max(min(required, inSync), int(settings.MinInSyncReplicas))
-	}
-	return required, required <= inSync
 }
 
 // replicableLog is the commit log as slaves may read it. With SYNC_FLUSH or strictConfirmOffset a static master sends only

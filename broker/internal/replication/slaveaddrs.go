@@ -119,7 +119,7 @@ func (s *slaveAddrs) print(w *bufio.Writer) error {
 	return err
 }
 
-// forgetSlaves runs on a former master.
+// forgetSlaves runs on a former master, and after FORGET_SLAVE.
 func (s *slaveAddrs) forgetSlaves() {
 	clear(s.addrs)
 	s.reporting = nil
@@ -157,6 +157,11 @@ func (r staticMaster) keepSlaveAddrs(ctx context.Context, saved *slaveAddrs) err
 	var known []string // the HA connections at the last lookup
 	var due time.Time
 	for logged, early := false, false; ctx.Err() == nil; early = r.awaitSlaveCheck(ctx) {
+		if r.history.forgotten.Swap(false) {
+			saved.forgetSlaves()
+			saved.Changed()
+			r.history.forgotten.CompareAndSwap(false, saved.Save() != nil)
+		}
 		r.hasSavedSlaves.Store(len(saved.addrs) > 0)
 		r.saveReportingSlaves(saved)
 		var connected []string

@@ -104,9 +104,9 @@ func (n *node) CheckConfirmOffset() error {
 
 // awaitedSlaves returns how many slaves must have a message before it is confirmed.
 func (r staticMaster) awaitedSlaves() int {
-	replicas, _ := r.RequiredReplicas()
-	if r.cfg.StrictConfirm && r.cfg.BrokerRole == store.SyncMaster {
-		replicas = int(r.Settings().InSyncReplicas) // whatever enableAutoInSyncReplicas allows
+	replicas := r.requiredReplicas()
+	if r.cfg.StrictConfirm {
+		replicas, _ = r.staticReplicas() // whatever enableAutoInSyncReplicas allows
 	}
 	return max(replicas-1, 0)
 }
@@ -150,12 +150,13 @@ func (r staticMaster) onFlush(end int64) {
 
 // onAck completes sends by the offset that the confirm offset has seen, so that an acknowledged message is visible.
 func (r staticMaster) onAck() {
+	r.noteInSyncSlave()
 	slaves, acked := r.advanceConfirmOffset()
 	r.Pending.Copied(func(n int) int64 {
 		if n == slaves {
 			return acked
 		}
-		return r.ha.Copied(n)
+		return r.copied(n)
 	})
 }
 
@@ -176,7 +177,7 @@ func (r staticMaster) advanceConfirmOffset() (slaves int, acked int64) {
 
 func (r staticMaster) advanceLocked(slaves int) (confirmed []store.Arrival, acked int64) {
 	c := &r.confirm
-	acked = r.ha.Copied(slaves)
+	acked = r.copied(slaves)
 	end := r.localEnd()
 	c.lag.observe(acked, end)
 	if c.lag.inSync || (r.cfg.StrictConfirm && slaves > 0) {
@@ -205,7 +206,7 @@ func (r staticMaster) watchSlaveLag(ctx context.Context) error {
 	for wasInSync := false; ctx.Err() == nil; run.Sleep(ctx, r.Clock, checkInterval) {
 		slaves, timeout := r.awaitedSlaves(), time.Duration(r.Settings().SlaveTimeout)*time.Millisecond
 		c.mu.Lock()
-		c.lag.check(r.ha.Copied(slaves), r.localEnd(), timeout)
+		c.lag.check(r.copied(slaves), r.localEnd(), timeout)
 		inSync := c.lag.inSync
 		confirmed, _ := r.advanceLocked(slaves)
 		c.mu.Unlock()

@@ -42,11 +42,11 @@ func (m *Manager) Status() protocol.HAStatus {
 	}
 	slaves := m.ha.Slaves()
 	end := m.maxOffset() // read after the slaves' offsets, so that no lag is negative
-	status.MasterCommitLogMaxOffset = end
+	status.MasterCommitLogMaxOffset, status.SlaveNotAvailable = end, m.lacksSlave()
 	for _, r := range slaves {
 		conn := protocol.HAConnection{
 			Addr: r.Addr, SlaveAckOffset: r.Has, Diff: end - r.Has, InSync: m.isInSync(&r, end),
-			TransferredByteInSecond: r.BytesPerSecond, TransferFromWhere: r.Next, Slow: m.slownessOf(r.Who.Broker),
+			TransferredByteInSecond: r.BytesPerSecond, TransferFromWhere: r.Next, Slow: m.slownessOf(r.Who.Broker), Uncounted: !r.Counts,
 		}
 		if conn.InSync {
 			status.InSyncSlaveNums++

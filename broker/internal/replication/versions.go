@@ -189,8 +189,12 @@ func (n *node) awaitSlaves(ctx context.Context, enough func() (ok bool, lagging 
 		case ok:
 			return nil
 		case closed || ctx.Err() != nil || n.Clock.Since(start) >= time.Duration(settings.SlaveTimeout)*time.Millisecond:
+			required := n.requiredReplicas()
+			if n.epoch != nil {
+				required = n.epoch.mode.minInSync()
+			}
 			return protocol.Errorf(protocol.FlushSlaveTimeout, "applied on this master, but replication timed out, so a failover may lose the change: "+
-				"retry (lagging slaves: %v, inSyncReplicas=%d)", lagging, settings.InSyncReplicas)
+				"retry (lagging slaves: %v, inSyncReplicas=%d)", lagging, required)
 		}
 		select {
 		case <-changed:
@@ -208,6 +212,7 @@ func (m *Manager) serveVersionPoll(ctx context.Context, c *remoting.Call) error 
 	if err := rpc.DecodeBody(c.Request(), &poll); err != nil {
 		return err
 	}
+	m.nameConnection(&poll)
 	m.silence.identify(poll.HAAddr, c.PeerID())
 	m.silence.requested(c.PeerID())
 	if lost := m.Manifest.Lost(); len(lost) > 0 { // reject, so that the slave keeps its metadata for the restore
