@@ -176,7 +176,7 @@ func (l *collector) queryBroker(b *Broker) error {
 	if l.serving[b.Name] != b {
 		return nil
 	}
-	if b.ID == adminclient.MasterID && len(l.slavesOf(b)) > 0 {
+	if b.ID == adminclient.MasterID && (len(l.slavesOf(b)) > 0 || b.Config["brokerRole"] == "SYNC_MASTER") {
 		b.Slaves, _ = l.HAStatus(b.Addr) // the error is ignored: 4.x Brokers do not support this request
 	}
 	if l.At.Sub(b.undecidedAt) >= time.Minute { // at most once a minute: reading half messages is expensive

@@ -192,8 +192,14 @@ func slaveMissing(s *Snapshot, b *Broker) *Finding {
 			connected++
 		}
 	}
+	var uncounted []string
 	if b.Slaves != nil {
-		connected = len(b.Slaves.HAConnectionInfo)
+		for _, conn := range b.Slaves.HAConnectionInfo {
+			if conn.Uncounted {
+				uncounted = append(uncounted, conn.Addr)
+			}
+		}
+		connected = len(b.Slaves.HAConnectionInfo) - len(uncounted)
 	}
 	// In these two modes every master reports SYNC_MASTER, even the sole member of its group.
 	if b.Config["brokerRole"] == "SYNC_MASTER" && !b.hasKey("enableControllerMode") && !b.hasKey("enableDLegerCommitLog") {
@@ -215,6 +221,13 @@ func slaveMissing(s *Snapshot, b *Broker) *Finding {
 			f.Evidence = i18n.T("{1} The slave {2} reports: {3}.", f.Evidence, slave.Addr, slave.report.ReplicationError)
 		}
 	}
+	if uncounted != nil {
+		f.Evidence = i18n.T("{1} {2} replicates, but is not a registered, reachable slave with this brokerName and brokerClusterName.",
+			f.Evidence, strings.Join(uncounted, ", "))
+	}
+	if b.Slaves != nil && b.Slaves.SlaveNotAvailable {
+		f.Remedy = i18n.T("{1} Sends do not get SEND_OK meanwhile. If the slave was removed, run mqadmin forgetSlave -b {2}.", f.Remedy, b.Addr)
+	}
 	return f
 }
 
@@ -225,7 +238,7 @@ func slaveLacksMetadata(_ *Snapshot, b *Broker) *Finding {
 	}
 	maxLag, _ := strconv.ParseInt(b.Config["haMaxGapNotInSync"], 10, 64)
 	for _, slave := range b.Slaves.HAConnectionInfo {
-		if !slave.InSync && slave.Diff < maxLag {
+		if !slave.InSync && !slave.Uncounted && slave.Diff < maxLag {
 			f := &Finding{
 				Level: Warning, What: i18n.T("a slave does not replicate topics, groups and offsets"),
 				Evidence: i18n.T("The master reports {1} as out of sync, although it replicates the commit log.", slave.Addr),
@@ -297,7 +310,7 @@ func keysForEviction(master *Broker) (keys []string) {
 		minimum, _ := strconv.Atoi(master.Config["minInSyncReplicas"])
 		required = max(required, minimum)
 	}
-	if required < 2 {
+	if required == 1 { // 0 is the default, which is 2 wherever a slave can be spared
 		keys = append(keys, "inSyncReplicas=2")
 	}
 	return keys

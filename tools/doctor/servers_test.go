@@ -22,6 +22,16 @@ func TestAMissingSlavesErrorIsQuoted(t *testing.T) {
 	require.Contains(t, i18n.English.Text(p.last.Findings[0].Evidence), "The slave slave:1 reports: connection refused.")
 }
 
+func TestAMasterThatLacksItsSlaveNamesTheCommandAndTheStraySlave(t *testing.T) {
+	p := newFixture()
+	body := `{"slaveNotAvailable":true,"haConnectionInfo":[{"addr":"stray:4711","uncounted":true}]}`
+	p.responses = map[int32]*protocol.Command{protocol.GetBrokerHAStatus: {Body: []byte(body)}}
+	p.diagnose(0)
+	require.Equal(t, "watch slave-missing", p.diagnose(time.Minute))
+	require.Contains(t, i18n.English.Text(p.last.Findings[0].Evidence), "stray:4711 replicates, but is not a registered")
+	require.Contains(t, i18n.English.Text(p.last.Findings[0].Remedy), "mqadmin forgetSlave -b master:1")
+}
+
 func TestASlaveThatStaysSlowIsNamed(t *testing.T) {
 	p := newFixture()
 	slowFor := func(ms string) string {

@@ -112,7 +112,7 @@ type Broker struct {
 	ErrSince   time.Time
 	Status     map[string]string  // runtime info, as printed by brokerStatus
 	Config     map[string]string  // the part of the Broker's configuration that keptKeys lists
-	Slaves     *protocol.HAStatus // a master's replication status; nil without slaves, and on 4.x
+	Slaves     *protocol.HAStatus // a master's replication status; nil on an ASYNC_MASTER without slaves, and on 4.x
 	ReadOnly   bool
 	Undecided  []*adminclient.Undecided
 
