@@ -43,8 +43,4 @@ func (c *migrationCheck) collectFacts(d *dryRun) {
 
 func (c *migrationCheck) reportDifferences() {
 	c.differences, c.undetectable = migrate.Detected(c.facts), migrate.Undetectable()
-	if migrate.LosesSyncReplication(c.facts) {
-		c.problems = append(c.problems, "this SYNC_MASTER of Apache RocketMQ 4.x would start without synchronous replication: "+
-			"set inSyncReplicas=2 to keep it, or inSyncReplicas=1 to give it up")
-	}
 }

@@ -23,31 +23,21 @@ func TestMigrateCheckReportsDifferencesOfTheStore(t *testing.T) {
 	require.NotContains(t, out, "controller-mode-acks")
 }
 
-func TestMigrateCheckFailsIfAJava4MasterWouldStopWaitingForItsSlave(t *testing.T) {
+func TestMigrateCheckExplainsThatASyncMasterWaitsForItsSlave(t *testing.T) {
 	in := newInstallation(t)
 	keys("brokerRole=SYNC_MASTER")(in)
-	out, problems := in.check()
-	require.Empty(t, problems, "5.x does not wait either")
-	require.Contains(t, out, "java4-sync-master: ")
-
 	java4Topics(in)
-	out, problems = in.check()
-	require.Len(t, problems, 1, out)
-	require.Contains(t, problems[0], "set inSyncReplicas=2")
-
-	cmd := in.command("migrate", "check")
-	cmd.Env = append(cmd.Env, "ROCKETD_IN_SYNC_REPLICAS=1")
-	require.NoError(t, cmd.Run())
+	out, problems := in.check()
+	require.Empty(t, problems)
+	require.Regexp(t, `ha-default-replicas: .*SLAVE_NOT_AVAILABLE.*\n.*mqadmin forgetSlave`, out)
 
 	keys("inSyncReplicas=1")(in)
-	out, problems = in.check()
-	require.Empty(t, problems)
-	require.NotContains(t, out, "java4-sync-master")
+	out, _ = in.check()
+	require.NotContains(t, out, "ha-default-replicas")
 }
 
 func TestStartWarnsOfDefaultsThatDifferFromJava4(t *testing.T) {
 	for id, change := range map[string]func(*installation){
-		"java4-sync-master":  keys("brokerRole=SYNC_MASTER"),
 		"java4-slave-read":   keys("brokerRole=SLAVE\nbrokerId=1"),
 		"java4-txn-interval": all(java4Topics, files("store/consumequeue/RMQ_SYS_TRANS_HALF_TOPIC/0/ignored", "")),
 	} {

@@ -73,8 +73,6 @@ func (b *Broker) isSyncMaster() bool {
 	return b.Config.BrokerRole == store.SyncMaster && !b.electsMaster()
 }
 
-func (b *Broker) syncMasterDoesNotWait() bool { return b.isSyncMaster() && !b.sets("inSyncReplicas") }
-
 func (b *Broker) slaveRejectsPulls() bool {
 	return b.isFixedSlave() && !b.Config.SlaveReadEnable && !b.Config.EnableSlaveActingMaster
 }

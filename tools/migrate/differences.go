@@ -58,6 +58,3 @@ func StartWarnings(b *Broker) (texts []string) {
 	}
 	return texts
 }
-
-// LosesSyncReplication reports whether b has waited for its slave under Apache RocketMQ 4.x, and would no longer do so.
-func LosesSyncReplication(b *Broker) bool { return b.Store.Java4 && b.syncMasterDoesNotWait() }

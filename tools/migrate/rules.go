@@ -6,15 +6,9 @@ package migrate
 
 import "rocketd/internal/model/attribute"
 
-// java4Defaults are the rules about which the start warns too. The two about replication apply to any store, because a
+// java4Defaults are the rules about which the start warns too. The one about slaves applies to any store, because a
 // configuration from 4.x is also used with new stores, and Store.Java4 is false once rocketd has saved the topics.
 var java4Defaults = []rule{
-	{
-		id:      "java4-sync-master",
-		applies: (*Broker).syncMasterDoesNotWait,
-		effect:  "This SYNC_MASTER acknowledges sends without waiting for a slave, because inSyncReplicas is not set. Apache RocketMQ 4.x waits.",
-		action:  "set inSyncReplicas=2 to wait, or inSyncReplicas=1 to accept that a failover can lose acknowledged messages.",
-	},
 	{
 		id:      "java4-slave-read",
 		applies: func(b *Broker) bool { return b.slaveRejectsPulls() && !b.sets("slaveReadEnable") },
@@ -39,8 +33,15 @@ var java4Defaults = []rule{
 
 var rules = []rule{
 	{
+		id:      "ha-default-replicas",
+		applies: func(b *Broker) bool { return b.isSyncMaster() && !b.sets("inSyncReplicas") },
+		effect: "Once a slave has been in sync, this SYNC_MASTER waits for it, and sends get SLAVE_NOT_AVAILABLE while it is down, also during its " +
+			"restart. Apache RocketMQ 5.x does not wait without inSyncReplicas; 4.x does, even before a slave has connected.",
+		action: "nothing, or set inSyncReplicas=2 to wait from the first start, or inSyncReplicas=1 not to wait. After you remove the slave, run mqadmin forgetSlave.",
+	},
+	{
 		id:      "java4-slave-down",
-		applies: func(b *Broker) bool { return b.fromJava4() && b.isSyncMaster() },
+		applies: func(b *Broker) bool { return b.fromJava4() && b.isSyncMaster() && b.Config.InSyncReplicas > 1 },
 		effect:  "With inSyncReplicas=2 and the slave down, producers get FLUSH_SLAVE_TIMEOUT after slaveTimeout, not SLAVE_NOT_AVAILABLE at once.",
 		action:  "handle both statuses alike, and set slaveTimeout below the producers' send timeout; both default to 3000 ms.",
 	},
@@ -280,6 +281,7 @@ var relatedKeys = map[string][]string{
 	"controller-mode-partition": {"minInSyncReplicas"},
 	"dledger-mixed":             {"enableDLegerCommitLog"},
 	"filter-bits":               {"expectConsumerNumUseFilter"},
+	"ha-stray-slave":            {"haMasterAddress"},
 	"frame-bounds":              {"serverMaxLongFrameBytes"},
 	"grpc-groups":               {"autoCreateSubscriptionGroup"},
 	"ha-acting":                 {"enableSlaveActingMaster"},
