@@ -37,6 +37,7 @@ const (
 func newHotBroker(tb testing.TB, change func(*Config)) *Broker {
 	tb.Helper()
 	cfg := testConfig()
+	withAsyncFlush(&cfg) // the budgets exclude the wait for the disk
 	cfg.StorePathRootDir, cfg.StorePathCommitLog = tb.TempDir(), ""
 	cfg.CommitLogFileSize = 64 << 20
 	if change != nil {

@@ -36,7 +36,7 @@ func TestBroadcastConsumersAreRewoundAfterMessageLoss(t *testing.T) {
 		for _, sent := range []int{2, 5} {
 			t.Run(fmt.Sprint(name, sent), func(t *testing.T) {
 				withVirtualTime(t, func(t *testing.T) {
-					p := newPair(t, nil)
+					p := newPair(t, withAsyncFlush)
 					request := func(client int, code int32, fields, body string) *protocol.Command {
 						resp, err := p.master.Handle(t.Context(), &fakePeer{id: uint64(client)}, remotingtest.Request(code, fields, body))
 						require.NoError(t, err)

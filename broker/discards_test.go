@@ -371,8 +371,8 @@ func TestAPowerLossIsReportedOnlyWithAsyncFlush(t *testing.T) {
 		t.Run(flush, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
 				f := newTimerFixture(t, func(c *Config) {
-					if flush == "SYNC_FLUSH" {
-						c.FlushDiskType = store.SyncFlush
+					if flush == "ASYNC_FLUSH" {
+						c.FlushDiskType = store.AsyncFlush
 					}
 				})
 				f.sent("m", "")

@@ -49,6 +49,8 @@ func testConfig() Config {
 	return cfg
 }
 
+func withAsyncFlush(c *Config) { c.FlushDiskType = store.AsyncFlush }
+
 func newBroker(t testing.TB, disk vfs.FS, clock clockwork.Clock, change func(*Config)) *liveBroker {
 	t.Helper()
 	network := new(remotingtest.Network)

@@ -27,6 +27,7 @@ func BenchmarkLiteTopicChurn(b *testing.B) {
 		b.Run(strconv.Itoa(live), func(b *testing.B) {
 			root := b.TempDir()
 			broker := newBroker(b, vfs.OS, clockwork.NewRealClock(), func(c *Config) {
+				withAsyncFlush(c)
 				withLightQueues(c)
 				c.StorePathRootDir, c.StorePathCommitLog, c.CommitLogFileSize = root, "", 1<<30
 				c.MaxHashSlotNum, c.MaxIndexNum = 500_000, 2_000_000

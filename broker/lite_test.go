@@ -456,6 +456,7 @@ func BenchmarkLite(bench *testing.B) {
 	for _, topics := range []int{100, 100_000} {
 		bench.Run(strconv.Itoa(topics), func(bench *testing.B) {
 			b := newBroker(bench, vfs.OS, clockwork.NewRealClock(), func(c *Config) {
+				withAsyncFlush(c)
 				enableLite(c)
 				c.StorePathRootDir = bench.TempDir()
 				c.StorePathCommitLog, c.CommitLogFileSize = c.StorePathRootDir+"/commitlog", 1<<28

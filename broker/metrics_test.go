@@ -45,7 +45,7 @@ func measuredBroker(t *testing.T, change func(*Config)) (*liveBroker, *prometheu
 
 // Lag must be reported even if all consumers of a group are down.
 func TestLagOfAGroupWithoutConsumers(t *testing.T) {
-	b, registry := measuredBroker(t, nil)
+	b, registry := measuredBroker(t, withAsyncFlush)
 	require.NoError(t, b.topics.Put(protocol.NewTopicConfig("T", 1, 1, 6)))
 	require.NoError(t, b.groups.Put(protocol.NewGroupConfig("G")))
 	for range 5 {

@@ -147,7 +147,7 @@ func TestOffsetsAreSavedAtShutdownOnASlowDisk(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := &virtualPair{pair{t: t}}
 		disk := vfs.NewMem()
-		p.master = p.run(disk, func(*Config) {})
+		p.master = p.run(disk, withAsyncFlush)
 		p.send("T", 1)
 		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
 		time.Sleep(time.Minute + time.Second) // between two periodic saves

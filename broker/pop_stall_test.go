@@ -63,6 +63,7 @@ func TestStalledChangeOfInvisibleTimeDoesNotDuplicateTheMessage(t *testing.T) {
 
 	m.pass(time.Hour)
 	m.pass(time.Minute)
+	testkit.Eventually(t, func() bool { return m.redeliveries("T") > 0 }, "the retry is fsynced")
 	require.EqualValues(t, 1, m.redeliveries("T"))
 }
 

@@ -22,9 +22,9 @@ import (
 // stores are in the temporary directory, and the network is in memory.
 func BenchmarkConfirmOffset(b *testing.B) {
 	for _, replicas := range []int{1, 2} {
-		b.Run(fmt.Sprintf("replicas=%d/default", replicas), func(b *testing.B) { benchmarkDelivery(b, replicas, func(*Config) {}) })
+		b.Run(fmt.Sprintf("replicas=%d/ASYNC_FLUSH", replicas), func(b *testing.B) { benchmarkDelivery(b, replicas, withAsyncFlush) })
 		b.Run(fmt.Sprintf("replicas=%d/SYNC_FLUSH", replicas), func(b *testing.B) { benchmarkDelivery(b, replicas, syncFlushing) })
-		b.Run(fmt.Sprintf("replicas=%d/strict", replicas), func(b *testing.B) { benchmarkDelivery(b, replicas, strictConfirm) })
+		b.Run(fmt.Sprintf("replicas=%d/strict", replicas), func(b *testing.B) { benchmarkDelivery(b, replicas, strictAsync) })
 	}
 }
 

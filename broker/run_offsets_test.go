@@ -32,7 +32,10 @@ func restarted(t *testing.T, disk vfs.FS, log *strings.Builder, change func(*Con
 // However many messages the store has lost, a consumer group receives the messages that are sent afterwards.
 func TestNewMessagesReachTheirGroupsAfterALoss(t *testing.T) {
 	t.Parallel()
-	lazy := func(c *Config) { c.FlushIntervalCommitLog, c.FlushIntervalConsumeQueue = 1<<30, 1<<30 }
+	lazy := func(c *Config) {
+		withAsyncFlush(c)
+		c.FlushIntervalCommitLog, c.FlushIntervalConsumeQueue = 1<<30, 1<<30
+	}
 	for name, lose := range map[string]func(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem{
 		"power": func(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem { return disk.CrashClone(rng) },
 		"power, then a failed start": func(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem {

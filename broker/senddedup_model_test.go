@@ -44,6 +44,7 @@ func (m *dedupModel) start(disk *vfs.Mem) {
 		require.NoError(m.t, m.b.store.Close())
 	}
 	cfg := testConfig()
+	withAsyncFlush(&cfg) // no goroutine would do the fsync
 	cfg.DuplicateWindowSeconds, cfg.TimerWheelEnable = 15, false
 	cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MaxHashSlotNum, cfg.MaxIndexNum = 8<<10, 2000, 10, 50
 	b, err := New(cfg, Deps{FS: disk, Clock: m.clock})

@@ -21,6 +21,7 @@ func BenchmarkTimer(b *testing.B) {
 	dir := b.TempDir()
 	clock := clockwork.NewFakeClockAt(time.UnixMilli(timerStartMs))
 	live := newBroker(b, vfs.OS, clock, func(c *Config) {
+		withAsyncFlush(c)
 		c.StorePathRootDir, c.StorePathCommitLog, c.CommitLogFileSize = dir, dir+"/commitlog", 1<<30
 		c.ConsumeQueueFileSize = 300_000 * 20
 	})

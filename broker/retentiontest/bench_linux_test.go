@@ -72,6 +72,7 @@ func newBodies(kind string) (bodies [][]byte) {
 func newDiskNode(b *testing.B, dir string, reservedHours int64) *node {
 	n := newNode(b, func(c *broker.Config) {
 		*c = broker.DefaultConfig()
+		c.FlushDiskType = store.AsyncFlush
 		c.BrokerName, c.BrokerIP1, c.StorePathRootDir, c.StorePathCommitLog = "broker-a", "127.0.0.1", dir, dir+"/commitlog"
 		c.CommitLogFileSize, c.ArchiveReservedTime, c.CleanFileForciblyEnable = benchFileBytes, reservedHours, false
 		c.CleanResourceInterval, c.DeleteWhen, c.DeleteCommitLogFilesInterval = 200, everyHour, 0
