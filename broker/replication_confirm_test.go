@@ -21,6 +21,7 @@ import (
 )
 
 func strictConfirm(c *Config) { c.StrictConfirmOffset = true }
+func strictAsync(c *Config)   { c.StrictConfirmOffset, c.FlushDiskType = true, store.AsyncFlush }
 func syncFlushing(c *Config)  { c.FlushDiskType = store.SyncFlush }
 func syncMastering(c *Config) { c.BrokerRole, c.InSyncReplicas = store.SyncMaster, 2 }
 
@@ -64,7 +65,7 @@ func newLoneMaster(t *testing.T, change func(*Config)) *virtualPair {
 }
 
 func TestNoReaderGetsAMessageBeforeItsFsync(t *testing.T) {
-	for name, change := range map[string]func(*Config){"SYNC_FLUSH": syncFlushing, "strict": strictConfirm} {
+	for name, change := range map[string]func(*Config){"SYNC_FLUSH": syncFlushing, "strict": strictAsync} {
 		t.Run(name, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
 				p := newLoneMaster(t, change)
@@ -97,7 +98,7 @@ func TestNoReaderGetsAMessageBeforeItsFsync(t *testing.T) {
 
 func TestNoLitePopGetsAMessageBeforeItsFsync(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p, peer := newLoneMaster(t, strictConfirm), &fakePeer{id: 1}
+		p, peer := newLoneMaster(t, strictAsync), &fakePeer{id: 1}
 		api := liteAPI{t, func(req *protocol.Command) *protocol.Command {
 			resp, _ := p.master.Handle(t.Context(), peer, req)
 			return resp
@@ -118,7 +119,7 @@ func TestNoLitePopGetsAMessageBeforeItsFsync(t *testing.T) {
 
 func TestAPullAtAnUnconfirmedOffsetIsNotMoved(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newLoneMaster(t, strictConfirm)
+		p := newLoneMaster(t, strictAsync)
 		stallLogFsync(t, p.masterDisk)
 		p.send("T", 1)
 		resp := <-p.begin(protocol.PullMessage, pullFields("T", 2, ""), "")
@@ -130,10 +131,10 @@ func TestAPullAtAnUnconfirmedOffsetIsNotMoved(t *testing.T) {
 
 func TestARetryIsAcknowledgedAfterItsFsync(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newLoneMaster(t, func(*Config) {})
+		p := newLoneMaster(t, withAsyncFlush)
 		resume := stallLogFsync(t, p.masterDisk)
 		p.send("T", 1)
-		require.Equal(t, 2, p.visibleEnd(), "by default, neither a send nor its delivery waits")
+		require.Equal(t, 2, p.visibleEnd(), "with ASYNC_FLUSH, neither a send nor its delivery waits")
 		sentBack := p.begin(protocol.ConsumerSendMsgBack, "group=G delayLevel=1 offset=0", "")
 		sent := p.begin(protocol.SendMessage, sendFields("%RETRY%G", "properties="+props("DELAY=3")), "m")
 		require.Empty(t, sentBack)
@@ -206,7 +207,7 @@ func TestASynchronousMasterWaitsForTheSlaveWithTheOnlyCopy(t *testing.T) {
 	for remedy, messages := range map[string]int{"slave": 5, "override": 3} {
 		t.Run(remedy, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
-				p := newSyncPair(t, nil)
+				p := newSyncPair(t, withAsyncFlush)
 				require.NoError(t, p.master.store.AwaitFlush(t.Context(), p.master.store.Marks().Appended))
 				disk := p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
 				p.send("T", 2)
@@ -232,10 +233,28 @@ func TestASynchronousMasterWaitsForTheSlaveWithTheOnlyCopy(t *testing.T) {
 
 func TestASlaveFlushesForAStrictMaster(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, func(c *Config) { c.StrictConfirmOffset = c.BrokerID == 0 })
+		p := newSyncPair(t, func(c *Config) { c.StrictConfirmOffset, c.FlushDiskType = c.BrokerID == 0, store.AsyncFlush })
 		p.send("T", 1)
 		require.Equal(t, p.master.store.Marks().Appended, p.slave.store.Marks().Flushed)
 	})
+}
+
+func TestASynchronousSlaveFlushesFirstUnlessOneBrokerHasAsyncFlush(t *testing.T) {
+	const neither, master, slave = -1, 0, 1
+	for async, waits := range map[int64]bool{neither: true, master: false, slave: false} {
+		withVirtualTime(t, func(t *testing.T) {
+			p := newSyncPair(t, func(c *Config) {
+				if c.BrokerID == async {
+					withAsyncFlush(c)
+				}
+			})
+			resume := stallLogFsync(t, p.slaveDisk)
+			sent := p.begin(protocol.SendMessage, sendFields("T", ""), "m")
+			require.Equal(t, waits, len(sent) == 0, "ASYNC_FLUSH on Broker %d", async)
+			resume()
+			require.Equal(t, protocol.Success, (<-sent).Code)
+		})
+	}
 }
 
 // A consumer commits its offset after a retry with the status FLUSH_SLAVE_TIMEOUT, but not after its own timeout of 3 s.
@@ -252,7 +271,7 @@ func TestAnUnreplicatedRetryGetsNoStatusBeforeTheConsumersTimeout(t *testing.T) 
 
 func TestAMasterWaitsForItsSlaveIfItBecameStrictOnlyAfterThePowerLoss(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, func(c *Config) { c.NamesrvAddr = "names:9876" })
+		p := newSyncPair(t, func(c *Config) { c.NamesrvAddr, c.FlushDiskType = "names:9876", store.AsyncFlush })
 		p.serveNames("names:9876")
 		time.Sleep(time.Minute) // the master saves its slave's address
 		p.requireWaitAfterPowerLoss(strictConfirm)
@@ -261,7 +280,10 @@ func TestAMasterWaitsForItsSlaveIfItBecameStrictOnlyAfterThePowerLoss(t *testing
 
 func TestANewMasterSavesItsFirstSlaveAtOnce(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: syncMastering}}
+		p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: func(c *Config) {
+			syncMastering(c)
+			withAsyncFlush(c)
+		}}}
 		p.serveNames("names:9876")
 		p.runMaster(p.masterDisk)
 		synctest.Wait() // the master has found no slave

@@ -51,6 +51,10 @@ var replicationLedger = []Entry{
 		"The slave must be able to replace its master, and to serve its archived messages.", nil},
 	{"ha-confirm-offset", "replication", Deliberate, "A synchronous master delivers a message once its slaves have it, unless they are disconnected or lag by slaveTimeout. Apache RocketMQ does not wait for them.", "After a promotion, consumers would skip the messages that reuse the offsets of unreplicated ones.", nil},
 	{"ha-durable", "replication", Deliberate, "With SYNC_FLUSH, a master replicates only data that it has flushed. Apache RocketMQ replicates it before the flush.", "After a power loss, the master never has less than its slave, so replication resumes without intervention.", nil},
+	{"ha-slave-flush", "replication", Deliberate,
+		"The slave of a SYNC_MASTER acknowledges a message only after its own fsync, unless one of them has ASYNC_FLUSH. In Apache RocketMQ " +
+			"it acknowledges from the page cache.",
+		"After both have lost power, the promotion of the slave would lose acknowledged messages.", nil},
 	{"slave-admin-changes", "replication", Deliberate, "A slave forwards changes of topics, consumer groups and request modes to its master, and rejects them while the master is down. In Apache RocketMQ it applies them to its own metadata.", "The master's metadata would replace a change that was reported as successful.", nil},
 	{"slave-start-offset", "replication", Deliberate, "A slave with slaveReadEnable=false that has no connection to its master rejects the offset query of a Java, C++ or Go consumer, which then waits for the master. With enableSlaveActingMaster it serves the query, unless it is a former master that rejects pulls. Apache RocketMQ returns the slave's offset.", "If the slave has missed the deletion and recreation of the topic, the consumer would skip messages.", nil},
 	{"new-slave-lookups", "replication", Deliberate,

@@ -236,7 +236,7 @@ func (s *slave) pollSameMaster(ctx context.Context, state *syncState) (protocol.
 	if err == nil && (addr != s.masterAddr() || s.leaveFormerMaster()) {
 		return versions, errors.New("the master has a new address, and this slave has not verified its commit log yet")
 	}
-	if err == nil && s.epoch == nil && s.strictMaster.Load() == nil { // with haMasterAddress, the HA connection can precede the address
+	if err == nil && s.epoch == nil && s.flushesForMaster.Load() == nil { // with haMasterAddress, the HA connection can precede the address
 		err = s.checkStaticMaster(ctx, addr)
 	}
 	run, _, _ := strings.Cut(versions.Tables[protocol.GetAllTopicConfig], "-")

@@ -68,7 +68,7 @@ func TestASlaveFetchesNothingFromAMasterThatRestartsDuringASync(t *testing.T) {
 		m.Cluster = master
 		s := newSlave(m.node)
 		s.open()
-		s.strictMaster.Store(new(false))
+		s.flushesForMaster.Store(new(false))
 		if failing != protocol.GetAllTopicConfig {
 			s.tables = nil
 		}

@@ -33,7 +33,7 @@ type slave struct {
 	checkedAddr atomic.Pointer[string]   // the static master's address for requests when haConn was opened
 	// tombstonesUnchecked says that haConn was opened before that address was known, and so without restoreUndeletedTopics.
 	tombstonesUnchecked atomic.Bool
-	strictMaster        atomic.Pointer[bool] // the static master's strictConfirmOffset, once it is known
+	flushesForMaster    atomic.Pointer[bool] // whether the static master's keys, once known, call for an fsync before each ack
 	reportedAhead       bool                 // see promotion.go; used only by connectStatic
 
 	mode           modeState

@@ -64,14 +64,20 @@ func (c *Config) flushesFirst() bool { return c.SyncFlush || c.StrictConfirm }
 func (s *slave) checkStaticMaster(ctx context.Context, addr string) error {
 	config, err := s.fetchPeerConfig(ctx, addr)
 	if err == nil {
-		s.strictMaster.Store(new(config["strictConfirmOffset"] == "true"))
+		durable := config["brokerRole"] == store.SyncMaster.String() && config["flushDiskType"] == store.SyncFlush.String()
+		s.flushesForMaster.Store(new(config["strictConfirmOffset"] == "true" || (durable && s.cfg.SyncFlush)))
 	}
 	return err
 }
 
-// flushStatic fsyncs what a static slave must not acknowledge sooner.
+// flushStatic fsyncs what a static slave must not acknowledge sooner. In a synchronous pair with SYNC_FLUSH that is everything,
+// so that either Broker has all acknowledged messages after both have lost power. Deviation: LEDGER.md, ha-slave-flush.
 func (s *slave) flushStatic(ctx context.Context) error {
-	if master := s.strictMaster.Load(); s.cfg.StrictConfirm || (master != nil && *master) {
+	flushes := s.cfg.SyncFlush // while the master's keys are unknown
+	if known := s.flushesForMaster.Load(); known != nil {
+		flushes = *known
+	}
+	if flushes || s.cfg.StrictConfirm {
 		return s.store.AwaitFlush(ctx, s.maxOffset())
 	}
 	if s.cfg.ActingMaster {
