@@ -52,5 +52,9 @@ var configLedger = []Entry{
 		"Quotes around a path are removed and a leading ~ is the home directory, with a warning, unless the path exists as written. " +
 			"Apache RocketMQ takes both literally.",
 		"The store would be below the working directory, and so outside its volume.", nil},
+	{"sample-paths", "conf", Deliberate,
+		"The samples for DLedger and controller mode store their data in ~/rmqstore, unless it is already in /tmp/rmqstore. Those of " +
+			"Apache RocketMQ always use /tmp/rmqstore.",
+		"A reboot empties /tmp on many systems.", nil},
 	{"properties-utf8", "conf", Deliberate, "A configuration file in valid UTF-8 is read as UTF-8, with or without a byte-order mark, and a UTF-16 file is read with a warning. Apache RocketMQ reads ISO-8859-1, and then loses the first key or all keys.", "The server should read what the editor saved.", nil},
 }

@@ -268,7 +268,7 @@ func TestSamples(t *testing.T) {
 			}
 			slave := strings.Contains(path, "-s.")
 			want := brokerConfig{Cluster: "DefaultCluster", Name: strings.TrimSuffix(strings.TrimSuffix(filepath.Base(path), ".properties"), "-s")}
-			role := level("ASYNC_MASTER")
+			var role level
 			switch {
 			case path == "broker.conf":
 				want.Name = "broker-a"
@@ -279,7 +279,7 @@ func TestSamples(t *testing.T) {
 				require.Equal(t, 2, replicas.InSync)
 			}
 			require.Equal(t, want, broker)
-			require.Equal(t, storeConfig{DeleteWhen: "04", ReservedTime: 48, Role: role, Flush: "ASYNC_FLUSH"}, store)
+			require.Equal(t, storeConfig{DeleteWhen: "04", ReservedTime: 48, Role: role}, store)
 		})
 	}
 }

@@ -67,6 +67,25 @@ func readPaths(key, value string) (string, warning) {
 	return meant, warning{shown, ": taken as " + settings.Hide(key, meant)}
 }
 
+// samplePath matches the directories of the samples that run several servers on one machine.
+var samplePath = regexp.MustCompile(`^~/rmqstore/(?:dledger|quick-start)/\w+$`)
+
+// formerSampleRoot is where these samples have stored their data in Apache RocketMQ, and in rocketd before 0.4.0.
+var formerSampleRoot = "/tmp/rmqstore"
+
+// readSamplePath returns the directory for a value that matches samplePath. Existing data stays in use.
+func readSamplePath(key, value string) (string, warning) {
+	meant, former := expandHome(value), filepath.Join(formerSampleRoot, filepath.Base(value))
+	if _, err := os.Stat(former); err == nil && !mayExist(meant) {
+		return former, warning{problem: settings.Show(key, value) + ": the existing " + former + " is used instead, which a reboot may delete; " +
+			"stop the server and move it to " + meant}
+	}
+	if meant == value { // there is no home directory
+		return readPaths(key, value)
+	}
+	return meant, warning{}
+}
+
 // mayExist reports whether a file exists, or is in an existing directory that cannot be searched.
 func mayExist(path string) bool {
 	_, err := os.Lstat(path)

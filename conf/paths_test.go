@@ -6,6 +6,7 @@ package conf
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -111,4 +112,33 @@ func TestPathThatHasLostItsBackslashesGetsAWarning(t *testing.T) {
 		require.Len(t, report.Warnings, 1)
 		require.Contains(t, report.Warnings[0], "write the path with /")
 	}
+}
+
+func TestASampleStoresInTheHomeDirectoryUnlessItHasDataInTmp(t *testing.T) {
+	home, usual := t.TempDir(), formerSampleRoot
+	t.Setenv("HOME", home)
+	formerSampleRoot = t.TempDir()
+	defer func() { formerSampleRoot = usual }()
+	load := func() (root string, warnings []string) {
+		var keys textKeys
+		report, err := Load("dledger/broker-n0.conf", &keys)
+		require.NoError(t, err)
+		require.Empty(t, keys.Log)
+		return keys.Root, slices.DeleteFunc(report.Warnings, func(text string) bool { return !strings.Contains(text, "storePathRootDir") })
+	}
+	meant, former := home+"/rmqstore/dledger/node00", formerSampleRoot+"/node00"
+	root, warnings := load()
+	require.Equal(t, meant, root)
+	require.Empty(t, warnings)
+
+	require.NoError(t, os.Mkdir(former, 0o755))
+	root, warnings = load()
+	require.Equal(t, former, root)
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], "move it to "+meant)
+
+	require.NoError(t, os.MkdirAll(meant, 0o755))
+	root, warnings = load()
+	require.Equal(t, meant, root)
+	require.Empty(t, warnings)
 }

@@ -107,6 +107,8 @@ func correctPath(key, value string, from origin) (string, warning) {
 			return readPaths(key, meant)
 		}
 		return meant, warning{shown, ": taken as " + settings.Hide(key, meant)}
+	case samplePath.MatchString(compat.Trim(value)):
+		return readSamplePath(key, compat.Trim(value))
 	case hasShellSyntax(value):
 		return readPaths(key, compat.Trim(value))
 	case isClean && startsWithVariable.MatchString(meant):
