@@ -131,3 +131,27 @@ func TestDebianPackage(t *testing.T) {
 	const masked = `mkdir -p /run/systemd/system && printf '#!/bin/sh\ncase $1 in try-restart | disable) exit 1 ;; esac\n' >/usr/local/bin/systemctl && chmod +x /usr/local/bin/systemctl`
 	s.sh("dpkg -i /package.deb && " + masked + " && dpkg -i /package.deb && dpkg --remove rocketd")
 }
+
+func TestDebianUpgradeReplacesOnlyAnUneditedSample(t *testing.T) {
+	needDpkg(t)
+	s := newSystem(t)
+	s.sh("dpkg -i /package.deb")
+	const upgrade = "/var/lib/dpkg/info/rocketd.postinst configure 0.3.0"
+	released, err := os.ReadFile("testdata/broker-0.3.0.conf")
+	require.NoError(t, err)
+	file := filepath.Join(s.root, "etc/rocketd/broker.conf")
+
+	require.NoError(t, os.WriteFile(file, released, 0o644))
+	require.Contains(t, s.sh("chmod 640 /etc/rocketd/broker.conf && "+upgrade), "Replaced the unedited")
+	s.sh("cmp /etc/rocketd/broker.conf /usr/lib/rocketd/conf/broker.conf")
+	require.Equal(t, "rocketd 640", strings.TrimSpace(s.sh("stat -c '%U %a' /etc/rocketd/broker.conf")))
+
+	edited := string(released) + "namesrvAddr=localhost:9876\n"
+	require.NoError(t, os.WriteFile(file, []byte(edited), 0o644))
+	require.Contains(t, s.sh(upgrade), "keeps flushDiskType=ASYNC_FLUSH")
+	kept, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, edited, string(kept))
+
+	s.sh("rm /etc/rocketd/broker.conf && " + upgrade + " && ! test -e /etc/rocketd/broker.conf")
+}
