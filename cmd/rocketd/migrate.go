@@ -26,7 +26,8 @@ const migrateCheckHelp = `Checks whether rocketd can take over the configuration
 
 It performs a dry run of the real startup, including recovery: it changes no file, holds no lock and connects to no
 server, so the Java Broker can keep running. Run it on the Broker's machine, as the user that will run rocketd, and with
-the options and environment (ROCKETMQ_HOME, NAMESRV_ADDR, JAVA_OPT) that you will give to mqbroker.
+the options and environment (ROCKETMQ_HOME, NAMESRV_ADDR, JAVA_OPT) that you will give to mqbroker. Without
+flushDiskType, it also times a few fsyncs of a nameless temporary file on the disk of the commit log.
 
 Exit code 0 means that mqbroker will start once the Java Broker has stopped; 1 means that it will not, that it would
 find no store, that a 4.x master would lose its synchronous replication, or that the check could not be completed. Busy

@@ -7,6 +7,7 @@ package migrate
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"rocketd/broker"
 	"rocketd/internal/base/certs"
@@ -26,7 +27,8 @@ type Broker struct {
 	TopicAttributes []map[string]string // of each topic that has any
 	CommitLogBytes  int64
 	MemoryBytes     int64
-	Networks        int // of the host, without loopback
+	Networks        int                           // of the host, without loopback
+	MeasureFsync    func() (time.Duration, error) // of the commit log's disk
 }
 
 func (b *Broker) sets(key string) bool {
@@ -66,7 +68,8 @@ func (b *Broker) isFixedSlave() bool { return b.Config.BrokerRole == store.Slave
 
 // delaysAcknowledgements reports whether Apache RocketMQ lets a send wait on this Broker unless it has WAIT=false.
 func (b *Broker) delaysAcknowledgements() bool {
-	return (b.Config.FlushDiskType == store.SyncFlush || b.isSyncMaster() || b.usesController()) && !b.usesDLedger()
+	flushes := b.sets("flushDiskType") && b.Config.FlushDiskType == store.SyncFlush
+	return (flushes || b.isSyncMaster() || b.usesController()) && !b.usesDLedger()
 }
 
 func (b *Broker) isSyncMaster() bool {

@@ -25,6 +25,9 @@ func (r rule) text(separator string) string {
 
 // Detected returns a list item for each difference that concerns b. Those that can harm come first.
 func Detected(b *Broker) (texts []string) {
+	if b.gainsSyncFlush() {
+		texts = append(texts, flushDefault(b.MeasureFsync()).text("\n    "))
+	}
 	for _, r := range slices.Concat(java4Defaults, rules) {
 		if r.applies(b) {
 			texts = append(texts, r.text("\n    "))

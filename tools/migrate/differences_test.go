@@ -3,11 +3,13 @@
 package migrate
 
 import (
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -35,6 +37,7 @@ var storeFiles = map[string][2]string{
 // described returns the Broker with the given keys, files and other facts. It has 10 GiB of memory.
 func described(t *testing.T, description string) *Broker {
 	b, disk := &Broker{Config: new(broker.DefaultConfig()), Explicit: map[string]string{}, MemoryBytes: 10 << 30, Networks: 1}, vfs.NewMem()
+	b.MeasureFsync = func() (time.Duration, error) { return time.Millisecond, nil }
 	for word := range strings.FieldsSeq(description) {
 		switch key, value, isKey := strings.Cut(word, "="); {
 		case isKey:
@@ -64,6 +67,7 @@ func described(t *testing.T, description string) *Broker {
 const (
 	syncMaster = "brokerRole=SYNC_MASTER "
 	slave      = "brokerRole=SLAVE "
+	asyncFlush = "flushDiskType=ASYNC_FLUSH"
 	controller = "enableControllerMode=true"
 	dledger    = "enableDLegerCommitLog=true"
 	acl1       = "aclEnable=true"
@@ -82,7 +86,9 @@ var cases = map[string][2][]string{
 	"java4-ordered-retry":   {{"4.x"}, {"5.x"}},
 	"java4-validation":      {{"4.x"}, {"5.x"}},
 	"compaction":            {{"compacted", "enableCompaction=true"}, {"batched", "enableCompaction=false"}},
-	"send-wait":             {{syncMaster, controller, "flushDiskType=SYNC_FLUSH"}, {slave, dledger}},
+	"send-wait":             {{syncMaster, controller, "flushDiskType=SYNC_FLUSH"}, {"5.x", slave, dledger}},
+	"flush-default":         {{"5.x", syncMaster}, {"flushDiskType=SYNC_FLUSH", asyncFlush, slave, controller, dledger}},
+	"ha-slave-flush":        {{syncMaster}, {"5.x", syncMaster + asyncFlush, syncMaster + controller}},
 	"batch-cq":              {{"batched"}, {"compacted"}},
 	"light-queues":          {{"enableLmq=true enableMultiDispatch=true"}, {"enableLmq=true"}},
 	"topic-removed":         {{"delayed", "scheduled"}, {"transactions"}},
@@ -126,11 +132,22 @@ func TestEachRuleMatchesOnlyTheBrokersThatItConcerns(t *testing.T) {
 			require.NotContains(t, report(description), "\n"+id+": ", description)
 		}
 	}
-	require.Empty(t, Detected(described(t, "5.x")))
+	require.Empty(t, Detected(described(t, "5.x "+asyncFlush)))
+}
+
+func TestTheRateOfOneSenderFollowsFromTheFsync(t *testing.T) {
+	for fsync, want := range map[time.Duration]string{
+		2345 * time.Microsecond: "takes 2.3 ms, so one synchronous sender gets at most 430 sends a second",
+		81 * time.Microsecond:   "takes 0.081 ms, so one synchronous sender gets at most 12000 sends a second",
+		2 * time.Second:         "takes 2000 ms, so one synchronous sender gets at most 0.5 sends a second",
+	} {
+		require.Contains(t, flushDefault(fsync, nil).effect, want)
+	}
+	require.Contains(t, flushDefault(0, fs.ErrPermission).effect, "could not be measured (permission denied)")
 }
 
 func TestEachIDIsInTheLedger(t *testing.T) {
-	ids := slices.Collect(maps.Keys(relatedKeys))
+	ids := append(slices.Collect(maps.Keys(relatedKeys)), flushDefault(time.Second, nil).id)
 	for _, r := range slices.Concat(java4Defaults, rules) {
 		ids = append(ids, r.id)
 	}

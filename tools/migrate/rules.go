@@ -76,6 +76,12 @@ var rules = []rule{
 		action:  "check their throughput and send timeout. Use one-way sends for messages that may be lost.",
 	},
 	{
+		id:      "ha-slave-flush",
+		applies: (*Broker).awaitsSlaveFlush,
+		effect:  "A send waits for two fsyncs in turn: this master's, and then that of a rocketd slave.",
+		action:  "to wait only for the master's, set flushDiskType=ASYNC_FLUSH on the slave, and do not promote it after both have lost power.",
+	},
+	{
 		id:      "batch-cq",
 		applies: func(b *Broker) bool { return b.hasTopicWith(attribute.QueueType, attribute.BatchQueue) },
 		effect:  "Producers cannot send to the topics with queue.type=BatchCQ.",
