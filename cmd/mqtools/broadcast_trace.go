@@ -33,7 +33,7 @@ func traceProducer(servers primitive.NamesrvAddr) error {
 	if err != nil {
 		return err
 	}
-	err = sendAll(p, simpleMessages, 0, orderMessage)
+	err = sendAll(p, simpleMessages, orderMessage)
 	time.Sleep(3 * time.Second)
 	return errors.Join(err, p.Shutdown())
 }

@@ -65,19 +65,18 @@ func startCreated[P starter](p P, err error) (none P, _ error) {
 	return p, nil
 }
 
-// sendAll sends count messages one by one and prints each result. After a failed send it prints the error and pauses.
-func sendAll(p rocketmq.Producer, count int, pause time.Duration, message func(i int) *primitive.Message) error {
-	return sendEach(p.SendSync, count, pause, message, func(result *primitive.SendResult) { fmt.Println(formatSendResult(result)) })
+// sendAll sends count messages one by one and prints each result. After a failed send it prints the error.
+func sendAll(p rocketmq.Producer, count int, message func(i int) *primitive.Message) error {
+	return sendEach(p.SendSync, count, message, func(result *primitive.SendResult) { fmt.Println(formatSendResult(result)) })
 }
 
-func sendEach(send sender, count int, pause time.Duration, message func(i int) *primitive.Message, show func(*primitive.SendResult)) error {
+func sendEach(send sender, count int, message func(i int) *primitive.Message, show func(*primitive.SendResult)) error {
 	failed := 0
 	for i := range count {
 		result, err := send(context.Background(), message(i))
 		if err != nil {
 			failed++
 			fmt.Fprintf(os.Stderr, "Message %d was not sent: %v\n", i, err)
-			time.Sleep(pause)
 			continue
 		}
 		show(result)
@@ -94,7 +93,7 @@ func produce(servers primitive.NamesrvAddr, group string, count int, message fun
 	if err != nil {
 		return err
 	}
-	return errors.Join(sendAll(p, count, 0, message), p.Shutdown())
+	return errors.Join(sendAll(p, count, message), p.Shutdown())
 }
 
 // consume runs a push consumer example until it is interrupted. started, if not empty, is the line to print at start.

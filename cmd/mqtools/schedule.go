@@ -33,7 +33,7 @@ func scheduledProducer(servers primitive.NamesrvAddr) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(sendEach(p.SendSync, 100, 0, func(i int) *primitive.Message {
+	return errors.Join(sendEach(p.SendSync, 100, func(i int) *primitive.Message {
 		return scheduledMessage(scheduledTopic, i).WithDelayTimeLevel(delayLevel)
 	}, func(result *primitive.SendResult) { fmt.Print(formatSendResult(result)) }), p.Shutdown())
 }

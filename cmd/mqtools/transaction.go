@@ -27,7 +27,7 @@ func transactionProducer(servers primitive.NamesrvAddr) error {
 		return err
 	}
 	tags := []string{"TagA", "TagB", "TagC", "TagD", "TagE"}
-	err = sendEach(inTransaction(p), 10, 0, func(i int) *primitive.Message {
+	err = sendEach(inTransaction(p), 10, func(i int) *primitive.Message {
 		return newMessage("TopicTest1234", tags[i%len(tags)], fmt.Sprintf("KEY%d", i), fmt.Sprintf("Hello RocketMQ %d", i))
 	}, func(result *primitive.SendResult) {
 		fmt.Println(formatSendResult(result))
