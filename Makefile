@@ -29,9 +29,11 @@ image:
 unit race crash conformance lint:
 	sh bin/test $@
 
-# Tests a failed fsync, a stop or kill, and a power loss on dedicated ext4, XFS and btrfs file systems. Needs root.
+# Tests a failed fsync, a stop or kill, and a power loss on dedicated ext4, XFS and btrfs file systems, and a power loss
+# under load with no keys and with each sample in conf/. Needs root.
 crash-ext4:
 	go -C conformance test -count=1 -v ./disks
+	go -C conformance test -count=1 -v -run '^TestSamplesLosePower$$' ./cuts
 
 # Generates docs/testing/conformance.md from a run of the group java.
 compatibility:
