@@ -28,6 +28,7 @@ import (
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting/remotingtest"
+	"rocketd/store"
 	"rocketd/store/archive"
 )
 
