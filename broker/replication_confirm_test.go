@@ -242,17 +242,19 @@ func TestASlaveFlushesForAStrictMaster(t *testing.T) {
 func TestASynchronousSlaveFlushesFirstUnlessOneBrokerHasAsyncFlush(t *testing.T) {
 	const neither, master, slave = -1, 0, 1
 	for async, waits := range map[int64]bool{neither: true, master: false, slave: false} {
-		withVirtualTime(t, func(t *testing.T) {
-			p := newSyncPair(t, func(c *Config) {
-				if c.BrokerID == async {
-					withAsyncFlush(c)
-				}
+		t.Run(decimal(async), func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				p := newSyncPair(t, func(c *Config) {
+					if c.BrokerID == async {
+						withAsyncFlush(c)
+					}
+				})
+				resume := stallLogFsync(t, p.slaveDisk)
+				sent := p.begin(protocol.SendMessage, sendFields("T", ""), "m")
+				require.Equal(t, waits, len(sent) == 0, "ASYNC_FLUSH on Broker %d", async)
+				resume()
+				require.Equal(t, protocol.Success, (<-sent).Code)
 			})
-			resume := stallLogFsync(t, p.slaveDisk)
-			sent := p.begin(protocol.SendMessage, sendFields("T", ""), "m")
-			require.Equal(t, waits, len(sent) == 0, "ASYNC_FLUSH on Broker %d", async)
-			resume()
-			require.Equal(t, protocol.Success, (<-sent).Code)
 		})
 	}
 }
