@@ -83,7 +83,7 @@ func TestNoLagOfATopicThatTheGroupHasLeft(t *testing.T) {
 // Messages in unreadable queues count as lag, as in mqadmin consumerProgress, except for groups created after the queue
 // was removed.
 func TestLagInUnreadableQueues(t *testing.T) {
-	b, registry := measuredBroker(t, nil)
+	b, registry := measuredBroker(t, withAsyncFlush)
 	for id := range int32(3) {
 		_, err := b.store.Put(&message.Message{Topic: "T", QueueID: id, Body: []byte("x")})
 		require.NoError(t, err)
@@ -114,7 +114,7 @@ func TestLagInUnreadableQueues(t *testing.T) {
 
 // Messages that do not match a group's tag filter are not lag, even while its consumers are offline.
 func TestLagCountsOnlyMatchingMessages(t *testing.T) {
-	b, registry := measuredBroker(t, nil)
+	b, registry := measuredBroker(t, withAsyncFlush)
 	w := dial(t, b, "10911")
 	w.makeTopic(1)
 	body := strings.Replace(heartbeatBody("c", "G", 0, false, "T"), `"subString":"*"`, `"subString":"a"`, 1)
