@@ -156,6 +156,13 @@ func (s *Server) ForwardMessageToDeadLetterQueue(ctx context.Context, req *v2.Fo
 
 // forwardToDLQ moves a message to the dead letter queue of its consumer group and acknowledges it.
 func (s *Server) forwardToDLQ(ctx context.Context, c *client, topic, group string, r *receipt) error {
+	if err := s.copyToDLQ(ctx, c, topic, group, r); err != nil {
+		return err
+	}
+	return s.acknowledge(ctx, c, topic, group, r)
+}
+
+func (s *Server) copyToDLQ(ctx context.Context, c *client, topic, group string, r *receipt) error {
 	if r.logOffset < 0 {
 		return reject(v2.Code_INVALID_RECEIPT_HANDLE, "commit log offset is empty")
 	}
@@ -165,10 +172,7 @@ func (s *Server) forwardToDLQ(ctx context.Context, c *client, topic, group strin
 	_, err := rpc.Check(request(ctx, c, r.BrokerName, protocol.ConsumerSendMsgBack, &protocol.SendBackHeader{
 		PhyOffset: r.logOffset, Group: group, DelayLevel: -1, OriginTopic: topic, MaxReconsumeTimes: new(int32(0)),
 	}, nil))
-	if err != nil {
-		return err
-	}
-	return s.acknowledge(ctx, c, topic, group, r)
+	return err
 }
 
 // checkRecord rejects a receipt whose commit log offset points to no message, or to a different one. Other errors keep their

@@ -159,10 +159,7 @@ func (r *receiveCall) returnLate(ctx context.Context, resp *protocol.Command) {
 		r.server.warnings.Warn().Err(err).Str("topic", r.topic).Str("group", r.group).Str("broker", r.broker).
 			Msg("failed to decode a pop response; its messages will be redelivered when their invisible time ends")
 	}
-	for i := range found {
-		found[i].large = false // not delivered, so it does not count as an attempt
-		r.makeVisible(ctx, &found[i])
-	}
+	r.makeAllVisible(ctx, found)
 }
 
 // afterAck must follow a successful acknowledgement.

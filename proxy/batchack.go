@@ -28,19 +28,19 @@ func (s *Server) acknowledgeAll(ctx context.Context, c *client, topic, group str
 		}
 		return errs
 	}
-	for i, r := range receipts {
+	forPopped(len(receipts), func(i int) bool { return errs[i] != nil || receipts[i].isOrdered() }, func(i int) {
 		if errs[i] == nil {
-			errs[i] = s.acknowledge(ctx, c, topic, group, r)
+			errs[i] = s.acknowledge(ctx, c, topic, group, receipts[i])
 		}
 		if errs[i] != nil && renewed[i] != nil {
 			c.hold(entries[i].GetReceiptHandle(), renewed[i])
 		}
-	}
+	})
 	return errs
 }
 
 // batchAck tries to acknowledge all non-nil receipts with one request. If it returns false, the caller must acknowledge
-// them one by one, which yields an error for each message.
+// them individually, which yields an error for each message.
 func (s *Server) batchAck(ctx context.Context, c *client, topic, group string, receipts []*receipt) bool {
 	body, count := protocol.BatchAckBody{}, 0
 	for _, r := range receipts {

@@ -80,11 +80,11 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	if err != nil { // clients discard an incomplete response
 		// Large messages come last, because returning another one would also cancel their attempt in a lite topic.
 		for _, large := range []bool{false, true} {
-			for i := range messages {
-				if messages[i].large == large {
-					r.returnUndelivered(ctx, &messages[i])
+			forDeliveries(messages, func(m *delivery) {
+				if m.large == large {
+					r.returnUndelivered(ctx, m)
 				}
-			}
+			})
 		}
 	}
 	return err
@@ -137,10 +137,10 @@ func (r *receiveCall) hold(ctx context.Context, messages []delivery) bool {
 	if r.active.Err() == nil && ctx.Err() == nil {
 		return true
 	}
-	for i := range messages {
-		messages[i].large = false // not delivered, so it does not count as an attempt
-		r.returnUndelivered(ctx, &messages[i])
-	}
+	forDeliveries(messages, func(m *delivery) {
+		m.large = false // not delivered, so it does not count as an attempt
+		r.returnUndelivered(ctx, m)
+	})
 	return false
 }
 
@@ -203,9 +203,7 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest) (*r
 		for i := range found {
 			found[i] = delivery{receipt: found[i].receipt} // free the bodies before calling the Broker
 		}
-		for i := range found {
-			r.makeVisible(ctx, &found[i])
-		}
+		r.makeAllVisible(ctx, found)
 		return nil, nil, rejectAfterPause(ctx, overloadPause, reject(v2.Code_TOO_MANY_REQUESTS, "%s", backlog.OverloadText()))
 	}
 	return r, found, nil
@@ -436,34 +434,48 @@ func queueNumbers(text *string) map[string]int64 {
 // filter drops messages whose tag matched only by hash, and moves those that have used up their attempts to the DLQ.
 func (r *receiveCall) filter(ctx context.Context, found []delivery) []delivery {
 	wanted := found[:0]
+	var dropped []delivery
 	for _, m := range found {
-		var err error
-		switch {
-		case !r.lite && !r.matchesTags(&m.Message): // lite topics have no filters
-			err = r.discard(ctx, m.receipt, r.server.acknowledge)
 		// a dead letter keeps the retry count of its original group
-		case m.ReconsumeTimes >= r.maxAttempts && !message.IsDLQTopic(r.topic):
-			err = r.discard(ctx, m.receipt, r.server.forwardToDLQ)
-		default:
+		if !r.matchesTags(&m.Message) || (m.ReconsumeTimes >= r.maxAttempts && !message.IsDLQTopic(r.topic)) {
+			dropped = append(dropped, m)
+		} else {
 			wanted = append(wanted, m)
-		}
-		if err != nil { // the message is redelivered
-			r.server.Log.Warn().Err(err).Str("topic", r.topic).Str("group", r.group).Msg("failed to acknowledge a filtered message or move a message to the DLQ; it will be popped again")
 		}
 	}
 	clear(found[len(wanted):]) // stale entries would keep the response body in memory
+	if dropped != nil {
+		forDeliveries(dropped, func(m *delivery) { r.discard(ctx, m.receipt, r.matchesTags(&m.Message)) })
+	}
 	return wanted
 }
 
 // discard removes a popped message even if the call was canceled, or else an ordered queue would stay blocked.
-func (r *receiveCall) discard(ctx context.Context, popped receipt, how func(context.Context, *client, string, string, *receipt) error) error {
-	ctx, cancel := r.server.detach(ctx)
+func (r *receiveCall) discard(ctx context.Context, popped receipt, toDLQ bool) {
+	s, c, topic, group := r.server, r.c, r.topic, r.group
+	warn := func(err error) {
+		if err != nil {
+			s.Log.Warn().Err(err).Str("topic", topic).Str("group", group).
+				Msg("failed to acknowledge a filtered message or move a message to the DLQ; it will be popped again")
+		}
+	}
+	ack := func(ctx context.Context) { warn(s.acknowledge(ctx, c, topic, group, &popped)) }
+	ctx, cancel := s.detach(ctx)
 	defer cancel()
-	return how(ctx, r.c, r.topic, r.group, &popped)
+	if !toDLQ {
+		ack(ctx)
+	} else if err := s.copyToDLQ(ctx, c, topic, group, &popped); err != nil {
+		warn(err)
+	} else if popped.isOrdered() {
+		ack(ctx)
+	} else {
+		s.background(ctx, ack) // the call's other messages do not wait for a second fsync
+	}
 }
 
+// matchesTags is true for lite topics, which have no filters.
 func (r *receiveCall) matchesTags(m *message.Message) bool {
-	return !filter.IsTag(r.sub.ExpressionType) || len(r.sub.TagsSet) == 0 || slices.Contains(r.sub.TagsSet, m.Tags())
+	return r.lite || !filter.IsTag(r.sub.ExpressionType) || len(r.sub.TagsSet) == 0 || slices.Contains(r.sub.TagsSet, m.Tags())
 }
 
 // returnUndelivered stops renewing a message that did not reach its client and makes it visible again.
@@ -476,6 +488,14 @@ func (r *receiveCall) returnUndelivered(ctx context.Context, m *delivery) {
 		m.receipt = h.current // a renewal may have changed the receipt while the response was queued
 	}
 	r.makeVisible(ctx, m)
+}
+
+// makeAllVisible gives back messages that no client has got, which does not count as a delivery attempt.
+func (r *receiveCall) makeAllVisible(ctx context.Context, found []delivery) {
+	forDeliveries(found, func(m *delivery) {
+		m.large = false
+		r.makeVisible(ctx, m)
+	})
 }
 
 // makeVisible makes a message visible again in one second. That counts as a delivery attempt only if the message may be

@@ -222,12 +222,21 @@ func (c *client) returnHeld(match func(h *heldMessage) bool) {
 	all := maps.Clone(c.held)
 	c.heldMu.Unlock()
 	for range maxRenewFailures { // if all tries fail, the message is redelivered when its invisible time ends
+		var handles []string
 		for handle, h := range all {
-			h.renewing.Lock() // a concurrent acknowledgement must wait for the new receipt
-			if !h.returned && match(h) && c.holds(handle) {
-				h.returned = c.setHeldInvisibleTime(ctx, h, returnDelay) == nil
+			h.renewing.Lock()
+			if !h.returned && match(h) {
+				handles = append(handles, handle)
 			}
 			h.renewing.Unlock()
 		}
+		forPopped(len(handles), func(int) bool { return false }, func(i int) {
+			h := all[handles[i]]
+			h.renewing.Lock() // a concurrent acknowledgement must wait for the new receipt
+			defer h.renewing.Unlock()
+			if !h.returned && match(h) && c.holds(handles[i]) {
+				h.returned = c.setHeldInvisibleTime(ctx, h, returnDelay) == nil
+			}
+		})
 	}
 }

@@ -27,9 +27,8 @@ func (s *Server) recheckOf(ctx context.Context, req *v2.ReceiveMessageRequest) r
 // that have no access control of their own cannot detect that.
 func (r *receiveCall) rejectIfRevoked(ctx context.Context, found []delivery) error {
 	err := r.recheck()
-	for i := 0; err != nil && i < len(found); i++ {
-		found[i].large = false // not delivered, so it does not count as an attempt
-		r.makeVisible(asServer(ctx), &found[i])
+	if err != nil {
+		r.makeAllVisible(asServer(ctx), found)
 	}
 	return err
 }

@@ -40,13 +40,34 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 		return &v2.SendMessageResponse{Status: statusOf(err)}, nil
 	}
 	c := s.producerClient(ctx, topic[0].TopicName)
-	var entries []*v2.SendResultEntry
-	if s.isBatch(topic[0].TopicName, messages) {
-		entries = s.sendBatch(ctx, c, topic, messages)
-	} else {
-		entries = s.sendEach(ctx, c, topic, messages)
-	}
+	entries := s.sendAll(ctx, c, topic, messages)
 	return &v2.SendMessageResponse{Status: combinedStatus(entries), Entries: entries}, nil
+}
+
+// sendAll stores the messages as one batch if it can. Otherwise only those that must keep their order wait for each other.
+func (s *Server) sendAll(ctx context.Context, c *client, topic []Part, messages []checkedMessage) []*v2.SendResultEntry {
+	switch {
+	case len(messages) == 1:
+		return s.sendEach(ctx, c, topic, messages)
+	case s.isBatch(topic[0].TopicName, messages):
+		return s.sendBatch(ctx, c, topic, messages)
+	case slices.ContainsFunc(messages, func(m checkedMessage) bool { return m.UserProperties[message.PropInnerMultiDispatch] != "" }):
+		return s.sendEach(ctx, c, topic, messages) // any two may share a light queue
+	}
+	entries := make([]*v2.SendResultEntry, len(messages))
+	overlap(len(messages), func(i int) string { return messages[i].orderKey() }, func(group []int) {
+		ordered, send := make([]checkedMessage, len(group)), s.sendEach
+		for at, i := range group {
+			ordered[at] = messages[i]
+		}
+		if s.isBatch(topic[0].TopicName, ordered) {
+			send = s.sendBatch
+		}
+		for at, entry := range send(ctx, c, topic, ordered) {
+			entries[group[at]] = entry
+		}
+	})
+	return entries
 }
 
 // sendEach stores the messages one by one.
