@@ -121,8 +121,7 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 	if err := s.checkAcksAccepted(ordered == len(body.Acks)); err != nil {
 		return nil, err
 	}
-	var end int64
-	allApplied := true
+	records, allApplied := recordBatch{s: s}, true
 	for i := range body.Acks {
 		entry := &body.Acks[i]
 		if len(entry.Bits) == 0 {
@@ -146,20 +145,19 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 		if len(ack.Offsets) == 0 {
 			continue
 		}
-		at, err := s.writeAck(ack, protocol.PopReceipt{
+		records.addAck(ack, protocol.PopReceipt{
 			StartOffset: entry.StartOffset, PopTimeMs: entry.PopTimeMs, InvisibleMs: entry.InvisibleMs, ReviveQueue: entry.ReviveQueue, BrokerName: body.BrokerName,
 		})
-		if err != nil {
-			return nil, s.PutError(err)
-		}
-		end = max(end, at)
+	}
+	if records.write(); records.err != nil {
+		return nil, s.PutError(records.err)
 	}
 	if !allApplied || ordered > 0 { // awaitDurable confirms the others
 		if err := s.confirm(allApplied, nil); err != nil {
 			return nil, err
 		}
 	}
-	return nil, s.awaitDurable(c, end, nil)
+	return nil, s.awaitDurable(c, records.end, nil)
 }
 
 // ackFromBatch converts an entry of a batch into an ack, omitting offsets outside the queue.
@@ -234,8 +232,11 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 	if s.isOfEarlierMessage(h, receipt) {
 		return result, nil // do not hide the message that has this offset now
 	}
-	if err := s.writeCheckpoint(next, receipt.ReviveQueue); err != nil {
-		s.Log.Warn().Err(err).Str("topic", h.Topic).Str("group", h.ConsumerGroup).Msg("failed to change the invisible time of a popped message")
+	records := recordBatch{s: s}
+	records.addCheckpoint(next, receipt.ReviveQueue)
+	records.addAck(&Ack{Offset: h.Offset, Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, receipt)
+	if records.write(); records.stored == 0 {
+		s.Log.Warn().Err(records.err).Str("topic", h.Topic).Str("group", h.ConsumerGroup).Msg("failed to change the invisible time of a popped message")
 		return none, &protocol.Error{Code: protocol.SystemError, Remark: rpc.UnsetRemark}
 	}
 	s.inflight.NoteChange(original, next)
@@ -243,11 +244,10 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 		s.own.noteChange(q, h.Offset)
 	}
 	s.Stats.CK(h.Topic, h.ConsumerGroup)
-	end, err := s.writeAck(&Ack{Offset: h.Offset, Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}, receipt)
-	if err != nil { // the message will be redelivered after both the old and the new invisible time
+	if err := records.err; err != nil { // the message will be redelivered after both the old and the new invisible time
 		s.Log.Warn().Err(err).Str("topic", h.Topic).Str("group", h.ConsumerGroup).Msg("failed to acknowledge the old pop checkpoint after changing the invisible time; the message may be redelivered twice")
 	}
-	if err := s.awaitDurable(c, end, result); err != nil {
+	if err := s.awaitDurable(c, records.end, result); err != nil {
 		return nil, err
 	}
 	return result, nil

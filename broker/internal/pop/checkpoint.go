@@ -30,11 +30,15 @@ func (s *Service) writePop(c *Checkpoint, reviveQueue int32, next int64) error {
 	}
 	m.Flag = int32(next - c.StartOffset) // for Recover
 	_, err = s.writeRecord(m, reviveQueue)
+	s.checkpointWritten(c, err)
+	return err
+}
+
+func (s *Service) checkpointWritten(c *Checkpoint, err error) {
 	s.count(&s.written, c.Group, c.Topic, checkpointRecord, putStatus(err))
 	if err == nil {
 		s.inflight.Begin(c)
 	}
-	return err
 }
 
 // Import stores the checkpoint of a pop that Java kept in RocksDB. The receipt handles of such pops name revive queue 0.
@@ -58,26 +62,35 @@ func (s *Service) clampInvisibleMs(invisibleMs int64) int64 {
 
 // writeAck stores an ack for the receipt's checkpoint and returns the end offset of the record in the commit log.
 func (s *Service) writeAck(a *Ack, receipt protocol.PopReceipt) (end int64, err error) {
+	m, err := s.ackMessage(a, receipt)
+	if m == nil {
+		return 0, err
+	}
+	end, err = s.writeRecord(m, receipt.ReviveQueue)
+	s.ackWritten(a, err)
+	return end, err
+}
+
+// ackMessage returns the record that acknowledges messages of the receipt's checkpoint, or nil if none is needed.
+func (s *Service) ackMessage(a *Ack, receipt protocol.PopReceipt) (*message.Message, error) {
 	a.StartOffset, a.PopTimeMs, a.BrokerName = receipt.StartOffset, receipt.PopTimeMs, receipt.BrokerName
 	hiddenMs, nowMs := s.clampInvisibleMs(receipt.InvisibleMs), s.nowMs()
 	if a.PopTimeMs < nowMs-hiddenMs-GraceMs {
 		s.Accounting.AckedLate(a.Group, a.Topic, a.PopTimeMs)
 	}
 	if a.PopTimeMs > nowMs+s.clampInvisibleMs(math.MaxInt64)-hiddenMs {
-		return 0, nil // ignore an impossible receipt, whose time is beyond the timer's maximum delay
+		return nil, nil // ignore an impossible receipt, whose time is beyond the timer's maximum delay
 	}
-	m, err := a.Message(hiddenMs)
-	if err != nil {
-		return 0, err
-	}
-	end, err = s.writeRecord(m, receipt.ReviveQueue)
+	return a.Message(hiddenMs)
+}
+
+func (s *Service) ackWritten(a *Ack, err error) {
 	s.count(&s.written, a.Group, a.Topic, ackRecord, putStatus(err))
 	if err == nil {
 		s.Stats.Acked(a.Topic, a.Group, max(len(a.Offsets), 1))
 		before, now := s.inflight.Ack(a)
 		s.wakeIfBelowThreshold(Queue{Topic: a.Topic, Group: a.Group, QueueID: a.QueueID}, before, now)
 	}
-	return end, err
 }
 
 // wakeIfBelowThreshold wakes a pop when the in-flight count of a queue drops to popInflightMessageThreshold.
@@ -93,10 +106,15 @@ func (s *Service) address(m *message.Message, reviveQueue int32) {
 	m.BornTimestampMs, m.BornHost, m.StoreHost = s.nowMs(), s.StoreHost, s.StoreHost
 }
 
-func (s *Service) writeRecord(m *message.Message, reviveQueue int32) (end int64, err error) {
+// schedule addresses a record to the timer, which delivers it to its revive queue.
+func (s *Service) schedule(m *message.Message, reviveQueue int32) error {
 	s.address(m, reviveQueue)
 	dueMs, _ := m.Property(message.PropTimerDeliverMs)
-	if err := s.Schedule(m, dueMs); err != nil {
+	return s.Schedule(m, dueMs)
+}
+
+func (s *Service) writeRecord(m *message.Message, reviveQueue int32) (end int64, err error) {
+	if err := s.schedule(m, reviveQueue); err != nil {
 		return 0, err
 	}
 	if !s.Role.AcceptsWrites() {
@@ -106,9 +124,13 @@ func (s *Service) writeRecord(m *message.Message, reviveQueue int32) (end int64,
 	if err != nil {
 		return 0, err
 	}
+	s.countStored(m, receipt)
+	return receipt.EndOffset, nil
+}
+
+func (s *Service) countStored(m *message.Message, receipt store.Receipt) {
 	s.recordsWritten.Add(1)
 	s.Stats.Put(m.Topic, stats.Internal, 1, int64(receipt.Size))
-	return receipt.EndOffset, nil
 }
 
 // newReviver returns the service that redelivers messages whose invisible time expired without an ack.
