@@ -85,7 +85,7 @@ func TestReviveOffsetPassesRepeatedAcks(t *testing.T) {
 		m.pass(10 * time.Second)
 		records := int64(0)
 		for id := range m.b.cfg.Load().ReviveQueueNum {
-			if _, end, _ := m.b.store.QueueRange(m.b.pops.ReviveTopic, id); end > 0 {
+			if _, end, _ := m.b.store.QueueRangeWithUnconfirmed(m.b.pops.ReviveTopic, id); end > 0 {
 				last, _ := m.b.offsets.Query(message.ReviveGroup, m.b.pops.ReviveTopic, id)
 				require.Equal(t, end-1, last)
 				records += end

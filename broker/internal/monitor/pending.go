@@ -103,7 +103,7 @@ func (m *Monitor) timerEnqueueLatency(n int64) int64 {
 	if n <= 0 {
 		return 0
 	}
-	_, end, _ := m.store.QueueRange(message.TimerTopic, 0)
+	_, end, _ := m.store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 	nowMs := m.nowMs()
 	return max(nowMs-m.storeTime(message.TimerTopic, 0, end-n, nowMs), 0)
 }

@@ -9,6 +9,7 @@ package replication
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/store"
 )
 
@@ -144,9 +146,15 @@ func (r staticMaster) onArrival(a store.Arrival) {
 	c.mu.Unlock()
 	if !hidden {
 		r.WakeConsumers(a)
-	} else if r.cfg.flushesFirst() {
+	} else if r.cfg.flushesFirst() && !r.awaitsNextFlush(a.Topic) {
 		r.store.RequestFlush() // no send may be waiting for it
 	}
+}
+
+// awaitsNextFlush reports whether only this Broker reads a topic, so that its messages can wait for the next request's fsync,
+// or for flushIntervalCommitLog. An fsync for a pop's checkpoint would delay the one that its ack needs.
+func (r staticMaster) awaitsNextFlush(topic string) bool {
+	return r.cfg.SyncFlush && (topic == message.TimerTopic || strings.HasPrefix(topic, message.ReviveTopicPrefix))
 }
 
 func (r staticMaster) onFlush(end int64) {
