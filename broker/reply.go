@@ -3,8 +3,8 @@
 // SEND_REPLY_MESSAGE(324), SEND_REPLY_MESSAGE_V2(325): request-reply messaging. The Broker pushes a consumer's reply to
 // the waiting producer (PUSH_REPLY_MESSAGE_TO_CLIENT, 326) and, with storeReplyMessageEnable, also stores it in
 // <cluster>_REPLY_TOPIC. Java: ReplyMessageProcessor.
-// Outcomes: Success once the producer has the reply; SystemError if the producer is offline or rejects it; otherwise as
-// SEND_MESSAGE.
+// Outcomes: Success once the producer has the reply and the stored copy is as durable as a send; SystemError if the producer
+// is offline or rejects it; otherwise as SEND_MESSAGE.
 
 package broker
 
@@ -46,7 +46,12 @@ func (b *Broker) sendReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	result := &protocol.SendResult{MsgID: "0", QueueID: queueID}
 	pushErr := b.pushReply(ctx, c, h, queueID)
 	if cfg.StoreReplyMessageEnable && b.drain.State() != diagnostics.Sealed {
-		if err := b.storeReply(c, h, queueID, result); err != nil {
+		end, err := b.storeReply(c, h, queueID, result)
+		if missing := b.replication.Durability(); err == nil && pushErr == nil && missing != 0 {
+			b.replication.ParkUntilDurable(c, missing, end, result)
+			return nil, remoting.Parked
+		}
+		if err != nil {
 			b.log.Warn().Err(err).Str("topic", h.Topic).Msg("failed to store a reply message")
 			if pushErr != nil { // a store failure matters only if the push to the producer failed too
 				result = nil
@@ -94,10 +99,10 @@ func (b *Broker) pushReply(ctx context.Context, c *remoting.Call, h *protocol.Se
 	return nil
 }
 
-func (b *Broker) storeReply(c *remoting.Call, h *protocol.SendHeader, queueID int32, result *protocol.SendResult) error {
+func (b *Broker) storeReply(c *remoting.Call, h *protocol.SendHeader, queueID int32, result *protocol.SendResult) (end int64, err error) {
 	p := readProps(h.Properties)
 	if p.innerNum {
-		return b.illegalMessage()
+		return 0, b.illegalMessage()
 	}
 	const compression = message.FlagCompressed | message.CompressMask // any other flag would change the record type
 	receipt, err := b.store.Put(&message.Message{
@@ -105,9 +110,9 @@ func (b *Broker) storeReply(c *remoting.Call, h *protocol.SendHeader, queueID in
 		BornHost: bornHost(c), StoreHost: b.storeHost, ReconsumeTimes: h.ReconsumeTimes, Body: c.Request().Body, Properties: h.Properties,
 	})
 	if err != nil {
-		return b.putError(err)
+		return 0, b.putError(err)
 	}
 	b.stats.Put(h.Topic, p.kind(), 1, int64(receipt.Size))
 	result.MsgID, result.QueueOffset = message.OffsetMsgID(b.storeHost, receipt.PhyOffset), receipt.QueueOffset
-	return nil
+	return receipt.EndOffset, nil
 }

@@ -4,7 +4,7 @@
 // Java: EndTransactionProcessor, AdminBrokerProcessor.
 // Outcomes of 37: Success; SlaveNotAvailable on a slave; InvalidParameter if it is neither commit nor rollback;
 // SystemError if the half message does not exist or does not match the request; the errors of a store write;
-// FlushDiskTimeout or FlushSlaveTimeout if a commit is stored, but not durable in time (LEDGER.md, txn-durable).
+// FlushDiskTimeout or FlushSlaveTimeout if the decision is stored, but not durable in time (LEDGER.md, txn-durable).
 // Deviations: only records of the half topic are accepted as half messages; an unknown transaction state gets a
 // response; a decision after the message's immunity time is accepted; the message ID must match (LEDGER.md, txn-identity).
 
@@ -131,8 +131,11 @@ func (b *Broker) endTransaction(_ context.Context, c *remoting.Call, h *protocol
 	}
 	result, err := b.transactions.End(half, commit, h.FromTransactionCheck)
 	b.recordOutcome(c, half, h, result)
-	waits := commit && (!c.Request().IsOneway() || result.MustBeDurable || b.replication.ConfirmsWrites())
-	if missing := b.replication.Durability(); err == nil && waits && missing != 0 {
+	waits, missing := !c.Request().IsOneway() || (commit && (result.MustBeDurable || b.replication.ConfirmsWrites())), b.replication.Durability()
+	if err == nil && waits && missing != 0 && !commit {
+		err = b.transactions.WriteOps()
+	}
+	if err == nil && waits && missing != 0 {
 		b.replication.ParkUntilDurable(c, missing, b.store.Marks().Appended, nil)
 		return nil, remoting.Parked
 	}

@@ -148,7 +148,7 @@ func (f *txnFixture) delivered() []string {
 
 func TestATransactionIsReadOnceItIsCommitted(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
-		f := newTxnFixture(t, nil)
+		f := newTxnFixture(t, func(c *Config) { c.FlushDiskType = store.AsyncFlush }) // so that the rollback's op record is batched too
 		kept, dropped := f.send("kept", "K=v"), f.send("dropped", "")
 		require.Empty(t, f.delivered())
 		stored := f.b.records(message.HalfTopic)[0]

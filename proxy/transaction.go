@@ -79,7 +79,7 @@ func (s *Server) endTransaction(ctx context.Context, req *v2.EndTransactionReque
 		FromTransactionCheck: req.GetSource() == v2.TransactionSource_SOURCE_SERVER_CHECK, MsgID: t.id, TransactionID: t.id,
 	}, nil))
 	if failed, ok := errors.AsType[*protocol.Error](err); ok && (failed.Code == protocol.FlushDiskTimeout || failed.Code == protocol.FlushSlaveTimeout) {
-		return errors.New("the commit is stored, but was not flushed or replicated in time: the message may be delivered, and a retry is safe")
+		return errors.New("the commit or rollback is stored, but was not flushed or replicated in time: it may take effect, and a retry is safe")
 	}
 	return err
 }

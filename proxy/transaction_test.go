@@ -81,7 +81,7 @@ func TestACommitThatIsNotDurableSaysThatItIsStored(t *testing.T) {
 				})
 				require.NoError(t, err)
 				require.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, resp.Status.Code)
-				require.Contains(t, resp.Status.Message, "the commit is stored")
+				require.Contains(t, resp.Status.Message, "the commit or rollback is stored")
 			})
 		})
 	}

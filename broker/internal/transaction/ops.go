@@ -2,8 +2,8 @@
 
 // ops.go: op records, which mark half messages as decided. An op record has the tag "d"; its body lists offsets in the
 // half queue with the same ID, each followed by a comma. Java 4.x writes one offset per record, without a comma.
-// Records are batched for a few seconds. After a crash, recover.go finds commits without an op record; rollbacks
-// without one are checked with the producer again. Java: TransactionalMessageServiceImpl.deletePrepareMessage,
+// Records are batched for a few seconds, except for a rollback that must be durable. After a crash, recover.go finds commits
+// without an op record; rollbacks without one are checked with the producer again. Java: TransactionalMessageServiceImpl.deletePrepareMessage,
 // TransactionalOpBatchService.
 
 package transaction
@@ -87,6 +87,12 @@ func (s *Service) addOp(kind opKind, offsets []int64) error {
 		s.wake.Notify()
 	}
 	return nil
+}
+
+// WriteOps writes all buffered decisions now. Its op record is the only trace of a rollback in the commit log.
+func (s *Service) WriteOps() error {
+	_, err := s.writeOps(true)
+	return err
 }
 
 // writeOps writes the buffered decisions that are old enough or fill a record, or all of them if all is true. It
