@@ -83,7 +83,7 @@ func (t *trial) startWithBacklog(ctx context.Context, l layout, keys properties,
 func (t *trial) interleave(ctx context.Context, b backlog, l layout, props string) error {
 	senders := 1 // concurrent senders would store their cold messages side by side
 	if l == dense {
-		senders = len(b.queues)
+		senders = 8 * len(b.queues) // each waits for an fsync, so fewer would not use the volume's throughput
 	}
 	return inParallel(senders, func(sender int) error {
 		random := rand.New(rand.NewPCG(1, uint64(sender)))
