@@ -18,7 +18,11 @@ import (
 	"rocketd/store/metadata"
 )
 
-const bufferRetryInterval = time.Second
+const (
+	bufferRetryInterval = time.Second
+	// maxReturning is how many buffered records are on their way to the master at a time.
+	maxReturning = 64
+)
 
 // BufferRecord buffers a checkpoint or ack, given as a message for the revive topic.
 func (s *Service) BufferRecord(m *message.Message, reviveQueue int32) error {
@@ -33,7 +37,7 @@ func (s *Service) HasBuffered() bool { return s.buffer.Holds() }
 
 // ReturnBuffered sends the buffered POP checkpoints and acks to a master. After an error the rest stays buffered.
 func (s *Service) ReturnBuffered(ctx context.Context, master string) error {
-	err := s.buffer.GiveBack(ctx, func(m *message.Message, reviveQueue int32) error {
+	err := s.buffer.GiveBack(ctx, maxReturning, func(m *message.Message, reviveQueue int32) error {
 		ctx, cancel := clockwork.WithTimeout(ctx, s.Clock, remoteTimeout)
 		defer cancel()
 		m.Topic, m.QueueID, m.BornTimestampMs = s.ReviveTopic, reviveQueue, s.nowMs()
@@ -81,7 +85,7 @@ func (s *Service) RunReturn(ctx context.Context, mayBuffer func() bool, master f
 // Run redelivers unacknowledged messages until ctx ends. It first stores the records that it buffered as a slave.
 func (s *Service) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		err := s.buffer.GiveBack(ctx, func(m *message.Message, reviveQueue int32) error {
+		err := s.buffer.GiveBack(ctx, 1, func(m *message.Message, reviveQueue int32) error {
 			_, err := s.writeRecord(m, reviveQueue)
 			return err
 		})

@@ -43,6 +43,8 @@ type Interim struct {
 	entries  map[ID]*interimEntry
 	returned returnedCheckpoints
 	renewals renewals // nil unless GiveBack runs
+	// putting has the entries that GiveBack is handing over. Each channel is closed afterwards.
+	putting map[ID]chan struct{}
 }
 
 // interimEntry is a checkpoint, or acks whose checkpoint is still in the timer or in the revive queue.

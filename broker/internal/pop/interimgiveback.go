@@ -10,6 +10,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"rocketd/protocol/message"
 )
@@ -30,7 +33,8 @@ func (r renewals) add(c *Checkpoint) {
 }
 
 // GiveBack hands the buffered checkpoints and acks to the master through put, and removes them. It stops at the first error.
-func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, queue int32) error) error {
+// Once the master has taken one, up to overlap calls of put run at a time, so that they share its fsyncs.
+func (n *Interim) GiveBack(ctx context.Context, overlap int, put func(m *message.Message, queue int32) error) error {
 	select {
 	case n.giving <- struct{}{}:
 	case <-ctx.Done():
@@ -38,19 +42,33 @@ func (n *Interim) GiveBack(ctx context.Context, put func(m *message.Message, que
 	}
 	defer func() { <-n.giving }()
 	defer n.endGiveBack()
-	for _, id := range n.beginGiveBack() {
-		if err := n.giveBack(id, put); err != nil {
-			return err
-		}
+	ids := n.beginGiveBack()
+	if len(ids) == 0 {
+		return nil
 	}
-	return nil
+	if err := n.giveBack(ids[0], put); err != nil {
+		return err
+	}
+	var running errgroup.Group
+	var failed atomic.Bool
+	running.SetLimit(overlap)
+	for _, id := range ids[1:] {
+		running.Go(func() (err error) {
+			if !failed.Load() {
+				err = n.giveBack(id, put)
+				failed.CompareAndSwap(false, err != nil)
+			}
+			return err
+		})
+	}
+	return running.Wait()
 }
 
 // beginGiveBack lists the entries in order of expiry.
 func (n *Interim) beginGiveBack() []ID {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.renewals = renewals{}
+	n.renewals, n.putting = renewals{}, map[ID]chan struct{}{}
 	for _, entry := range n.entries {
 		n.renewals.add(entry.Checkpoint)
 	}
@@ -60,7 +78,7 @@ func (n *Interim) beginGiveBack() []ID {
 func (n *Interim) endGiveBack() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.renewals = nil
+	n.renewals, n.putting = nil, nil
 }
 
 // renewalOf returns a buffered, unacknowledged checkpoint for a message that an entry acknowledges.
@@ -84,6 +102,11 @@ func (n *Interim) giveBack(id ID, put func(m *message.Message, queue int32) erro
 		n.mu.Unlock()
 		return nil
 	}
+	if done := n.putting[id]; done != nil {
+		n.mu.Unlock()
+		<-done
+		return n.giveBack(id, put)
+	}
 	if renewal, ok := n.renewalOf(id); ok {
 		n.mu.Unlock()
 		if err := n.giveBack(renewal, put); err != nil {
@@ -92,16 +115,18 @@ func (n *Interim) giveBack(id ID, put func(m *message.Message, queue int32) erro
 		return n.giveBack(id, put)
 	}
 	m, err := entry.message()
-	acked := entry.acked()
+	acked, done := entry.acked(), make(chan struct{})
+	n.putting[id] = done
 	n.mu.Unlock()
 	if err == nil {
 		err = put(m, entry.Queue)
 	}
-	if err != nil {
-		return err
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	delete(n.putting, id)
+	if close(done); err != nil {
+		return err
+	}
 	delete(n.entries, id)
 	n.returned.add(entry.Checkpoint)
 	since := slices.DeleteFunc(entry.acked(), func(offset int64) bool { return slices.Contains(acked, offset) })

@@ -4,17 +4,20 @@ package pop
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/delay"
@@ -281,6 +284,53 @@ func TestACheckpointFromDuringTheReturnPrecedesTheAckOfTheOldOne(t *testing.T) {
 		}}
 		require.NoError(t, c.ReturnBuffered(t.Context(), "master"))
 		require.Equal(t, []string{"bAck", "ck", "bAck"}, tags)
+	})
+}
+
+func TestBufferedRecordsShareTheMastersFsyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pops = 20
+		c := &consumer{fixture: newFixtureWith(t, clockwork.NewRealClock())}
+		for i := range pops {
+			c.popTwo(int64(4000 + i))
+		}
+		c.Role = actingMaster{}
+		for i := range pops {
+			c.change(&c.receipts[2*i], 25_000)
+		}
+		var mu sync.Mutex
+		var stored []string
+		fsync := make(chan struct{})
+		c.Cluster = sender{send: func(m *message.Message) error {
+			ck, ack, err := read(m, c.BrokerName)
+			mu.Lock()
+			if ack != nil {
+				assert.Contains(t, stored, fmt.Sprint("ck", ack.Offsets[0]), "an ack follows the response to its message's new checkpoint")
+			}
+			next := fsync
+			mu.Unlock()
+			<-next
+			mu.Lock()
+			defer mu.Unlock()
+			if ck != nil {
+				stored = append(stored, fmt.Sprint("ck", ck.StartOffset))
+			} else {
+				stored = append(stored, "ack")
+			}
+			return err
+		}}
+		returned := make(chan error, 1)
+		go func() { returned <- c.ReturnBuffered(t.Context(), "master") }()
+		for range 4 { // the first checkpoint, its ack, the other checkpoints, their acks
+			synctest.Wait()
+			mu.Lock()
+			close(fsync)
+			fsync = make(chan struct{})
+			mu.Unlock()
+		}
+		require.NoError(t, <-returned)
+		require.Len(t, stored, 2*pops)
+		require.False(t, c.HasBuffered())
 	})
 }
 
