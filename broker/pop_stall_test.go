@@ -40,7 +40,7 @@ func (m *popModel) beforeNextRecord(stall func()) {
 }
 
 func (m *popModel) redeliveries(topic string) int64 {
-	_, end, _ := m.b.store.QueueRange(message.PopRetryTopic(topic, "G"), 0)
+	_, end, _ := m.b.store.QueueRangeWithUnconfirmed(message.PopRetryTopic(topic, "G"), 0)
 	return end
 }
 
@@ -126,7 +126,7 @@ func TestLateCheckpointIsNotDueWhileItWaitsForAnEarlierOne(t *testing.T) {
 		m.clock.Advance(9 * time.Second) // a checkpoint leaves the timer a second before its invisible time ends
 		testkit.Eventually(t, func() bool {
 			m.b.timer.Arrive()
-			_, end, _ := m.b.store.QueueRange(m.b.pops.ReviveTopic, 0)
+			_, end, _ := m.b.store.QueueRangeWithUnconfirmed(m.b.pops.ReviveTopic, 0)
 			return end == 1
 		}, "the first checkpoint reaches the revive queue")
 	})
