@@ -266,6 +266,9 @@ type Response struct {
 	sink sink
 }
 
+// maxDirectReplies is the most responses that ReplyAll writes itself: a few writes cost less than waking other threads.
+const maxDirectReplies = 4
+
 // ReplyAll responds to parked calls, with one write per connection, and never blocks. It recycles the calls, so no
 // reference to them may remain.
 func ReplyAll(responses []Response) {
@@ -278,7 +281,7 @@ func ReplyAll(responses []Response) {
 		a.Call = nil
 	}
 	for i := range responses {
-		if i == len(responses)-1 { // writing to one connection costs less than waking a goroutine for it
+		if i == len(responses)-1 || len(responses) <= maxDirectReplies {
 			responses[i].sink.writeNow()
 		} else if responses[i].sink != responses[i+1].sink {
 			responses[i].sink.kick()

@@ -21,7 +21,7 @@ type appendRequest struct {
 	groups []appendGroup
 	recs   []appendRecord
 	hashes []int32 // index key hashes of all records
-	alone  bool    // see Arrival.Alone
+	alone  bool    // see Arrival.Inline
 
 	// the result of a combined append, set by its leader (appendcombine.go)
 	stored int
@@ -131,6 +131,7 @@ func (s *Store) appendGroups(a *appendRequest) (stored int, err error) {
 		stored, err = s.appendContended(a)
 	}
 	if stored > 0 {
+		s.commitDelay.appended(stored)
 		s.kickDispatcher()
 		s.notifyArrivals(a, stored)
 	}
@@ -160,7 +161,7 @@ func (s *Store) notifyArrivals(a *appendRequest, groups int) {
 				s.deps.OnArrive(Arrival{
 					Topic: u.q.topic, QueueID: u.q.id, QueueOffset: r.receipt.QueueOffset, TagsCode: r.entry.tagsCode,
 					PhyOffset: r.receipt.PhyOffset, StoreTimestampMs: r.receipt.StoreTimestampMs, EndOffset: r.receipt.EndOffset,
-					Alone: a.alone,
+					Inline: a.alone,
 				})
 			}
 		}

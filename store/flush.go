@@ -102,9 +102,15 @@ func (s *Store) runLogFlusher(ctx context.Context) error {
 	defer tick.Stop()
 	threshold, retry := flushThreshold{last: s.deps.Clock.Now()}, false
 	flush := func() {
-		err := s.flushLog()
+		var synced func()
+		if s.unflushed() > 0 {
+			s.commitDelay.beginFsync(s.deps.Clock.Now())
+			synced = func() { s.commitDelay.endFsync(s.deps.Clock.Now()) }
+		}
+		err := s.syncLog(synced)
 		retry = err != nil && s.failed() == nil
 		s.logFlushResult(err, false)
+		s.afterFlush(!s.commitDelay.busy())
 	}
 	for {
 		select {
@@ -112,7 +118,7 @@ func (s *Store) runLogFlusher(ctx context.Context) error {
 			s.fsyncLoad.confirmedMs.Store(0) // a shutdown fsyncs the index at full speed
 			return s.flushLog()
 		case <-s.flushKick:
-			runtime.Gosched() // let other goroutines append first, so that they share this fsync
+			s.gatherSenders(ctx)
 			if bytes := s.unflushed(); bytes > 0 {
 				nowMs := s.nowMs()
 				s.fsyncLoad.add(nowMs, bytes)
@@ -136,6 +142,20 @@ func (s *Store) runLogFlusher(ctx context.Context) error {
 			cfg = now
 			tick.Reset(ms(cfg.FlushIntervalCommitLog))
 		}
+	}
+}
+
+// gatherSenders lets other goroutines append before a requested fsync, so that they share it.
+func (s *Store) gatherSenders(ctx context.Context) {
+	if s.config().FlushDiskType == SyncFlush && !s.confirm.awaited.Load() && s.unflushed() > 0 { // an elected master paces its rounds itself
+		s.commitDelay.wait(ctx, s.deps.Clock)
+	}
+	if s.commitDelay.busy() {
+		runtime.Gosched()
+	}
+	select {
+	case <-s.flushKick: // this fsync covers the requests that were made meanwhile
+	default:
 	}
 }
 
@@ -212,6 +232,18 @@ func (t *flushThreshold) minBytes(now time.Time, intervalMs, minPages int) int64
 // flushLog fsyncs the commit log and wakes the waiters. It can be retried after any error except a failed fsync, which
 // is fatal (see disk.go).
 func (s *Store) flushLog() error {
+	defer s.afterFlush(false)
+	return s.syncLog(nil)
+}
+
+func (s *Store) afterFlush(inline bool) {
+	if s.deps.AfterFlush != nil {
+		s.deps.AfterFlush(inline)
+	}
+}
+
+// syncLog is flushLog without AfterFlush. It calls synced, unless that is nil, before it wakes the waiters.
+func (s *Store) syncLog(synced func()) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
 	s.log.mu.Lock()
@@ -229,6 +261,9 @@ func (s *Store) flushLog() error {
 	}
 	if err == nil {
 		s.checkpoint.setPhysic(lastMs, end)
+	}
+	if synced != nil {
+		synced()
 	}
 	final := s.failed() // only a fatal error ends the waits; after any other the flush is retried
 	s.waiters.wake(s.committedOffset(), final)

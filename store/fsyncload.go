@@ -14,7 +14,7 @@ const (
 	maxSampleMs  = 2000
 	// smallFsyncBytes is the largest average size of small fsyncs. Volumes and SSDs transfer that much in less time than
 	// a journal commit takes.
-	smallFsyncBytes = 32 << 10
+	smallFsyncBytes = 64 << 10
 )
 
 type fsyncLoad struct {

@@ -75,7 +75,7 @@ func (s *Store) put(m *message.Message, isCopy bool) (Receipt, error) {
 }
 
 // PutEach is like calling Put for each message in order; each succeeds or fails independently. It is cheaper, because
-// the messages share one lock acquisition and one write. The caller must hold no lock that a reader needs (Arrival.Alone).
+// the messages share one lock acquisition and one write. The caller must hold no lock that a reader needs (Arrival.Inline).
 func (s *Store) PutEach(ps []*Pending) {
 	a := appendRequestPool.Get().(*appendRequest)
 	defer a.free()

@@ -53,6 +53,8 @@ type Deps struct {
 	// OnFlush is called after each fsync of the commit log, on the flushing goroutine, with the flushed offset. err is
 	// set only if the store has failed and nothing more will become durable. It must not block.
 	OnFlush func(flushed int64, err error)
+	// AfterFlush follows each OnFlush. With inline, its goroutine holds no lock and the load is light, so it may deliver messages.
+	AfterFlush func(inline bool)
 	// FilterBits returns the filter bitmap to store in a record's consume queue extension (enableConsumeQueueExt); it
 	// may be nil. The dispatcher calls it. It must not retain the record.
 	FilterBits func(topic string, rec []byte) []byte
@@ -92,9 +94,9 @@ type Arrival struct {
 	PhyOffset        int64
 	StoreTimestampMs int64
 	EndOffset        int64 // end of the record in the commit log
-	// Alone is set if this is the only message of a PutEach call. Its caller holds no lock, so OnArrive
-	// may read the message and deliver it on that goroutine.
-	Alone bool
+	// Inline is set if the reporting goroutine holds no lock and has little else to do, so that it may read the message
+	// and deliver it. The store sets it for the only message of a PutEach call.
+	Inline bool
 }
 
 // Receipt describes where a message was stored. Pass EndOffset to AwaitFlush.
@@ -149,6 +151,7 @@ type Store struct {
 	flushingQueues sync.Mutex // serializes flushQueues; it precedes all other locks
 	flushHealth    flushHealth
 	fsyncLoad      fsyncLoad
+	commitDelay    commitDelay
 	killed         bool        // see Killed
 	cacheLost      bool        // unflushed data of a killed process is lost although the system has not rebooted
 	queuesInvalid  atomic.Bool // a consume queue is corrupt, and the recovery marker records that
@@ -269,6 +272,7 @@ func unopened(cfg Config, deps Deps) (*Store, error) {
 		s.log.dledger = &DLedger{s: s, dir: cfg.dledgerDir(), last: noEntry}
 	}
 	s.confirm.offset.Store(math.MaxInt64)
+	s.commitDelay.returned = notify.NewSignal()
 	s.disk = &disk{FS: deps.FS, log: deps.Log, fail: s.fail, verifyMount: s.verifyMount, freeDescriptors: func() bool { return s.queues.opened.evictSome() },
 		spare: path.Join(root, spareName)}
 	s.log.next.minBytes, s.log.next.wanted = minPreparedBytes, notify.NewSignal()

@@ -47,7 +47,7 @@ type Parking struct {
 	Shared   bool                       // wake this request even if the message also wakes another one of its Group
 	Wake     func()                     // resumes the request; called once, on any goroutine; must not block
 	// Resume replaces Wake if it is set. With inline, the request may be served on the calling goroutine: that has just
-	// stored the message at Offset, and serves no other request.
+	// stored or fsynced the message at Offset, and serves no other request with it.
 	Resume func(inline bool)
 }
 
@@ -206,7 +206,7 @@ func (t *Table) Arrive(a store.Arrival) {
 		return
 	}
 	match := func(e *Parked) bool { return e.Match == nil || e.Match(a) }
-	t.wake(Key{Topic: a.Topic, QueueID: a.QueueID}, &selector{last: a.QueueOffset, match: match, inline: a.Alone})
+	t.wake(Key{Topic: a.Topic, QueueID: a.QueueID}, &selector{last: a.QueueOffset, match: match, inline: a.Inline})
 }
 
 // Recheck wakes the requests for a queue whose last message is at offset last, ignoring filters, but only one per

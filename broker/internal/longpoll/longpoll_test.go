@@ -307,9 +307,9 @@ func TestOneRequestIsResumedInline(t *testing.T) {
 		arrival store.Arrival
 		want    []bool
 	}{
-		"alone":                  {store.Arrival{Topic: "T", QueueOffset: 5, Alone: true}, []bool{false, false, true}},
+		"alone":                  {store.Arrival{Topic: "T", QueueOffset: 5, Inline: true}, []bool{false, false, true}},
 		"one of several":         {store.Arrival{Topic: "T", QueueOffset: 5}, []bool{false, false, false}},
-		"after skipped messages": {store.Arrival{Topic: "T", QueueOffset: 6, Alone: true}, []bool{false, false, false}},
+		"after skipped messages": {store.Arrival{Topic: "T", QueueOffset: 6, Inline: true}, []bool{false, false, false}},
 	} {
 		f := newTable(t)
 		var got []bool

@@ -22,7 +22,6 @@ type heldArrivals struct {
 }
 
 func (h *heldArrivals) add(a store.Arrival) {
-	a.Alone = false // another goroutine reports it, together with others
 	if len(h.list) < maxHeldArrivals {
 		h.list = append(h.list, a)
 		return

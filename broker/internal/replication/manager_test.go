@@ -84,7 +84,7 @@ func openManager(t *testing.T, disk vfs.FS, cfg Config, epoch *Epoch) (*testMana
 	storeCfg := store.DefaultConfig()
 	storeCfg.StorePathRootDir, storeCfg.StorePathCommitLog, storeCfg.BrokerRole = "/store", "/store/commitlog", cfg.BrokerRole
 	storeCfg.CommitLogFileSize, storeCfg.ConsumeQueueFileSize, storeCfg.MaxHashSlotNum, storeCfg.MaxIndexNum = 1<<20, 2000, 100, 400
-	s, err := store.Open(storeCfg, store.Deps{FS: disk, Clock: clock, OnArrive: m.OnArrival, OnFlush: m.OnFlush})
+	s, err := store.Open(storeCfg, store.Deps{FS: disk, Clock: clock, OnArrive: m.OnArrival, OnFlush: m.OnFlush, AfterFlush: m.AfterFlush})
 	require.NoError(t, err)
 	if err := m.Open(s); err != nil {
 		return nil, errors.Join(err, s.Close())

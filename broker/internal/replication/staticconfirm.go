@@ -28,6 +28,7 @@ type staticConfirm struct {
 
 	mu     sync.Mutex
 	offset int64 // it never decreases
+	woken  int64 // the consumers of the messages up to here have been woken
 	held   heldArrivals
 	lag    slaveLagTracker
 }
@@ -172,10 +173,10 @@ func (r staticMaster) onAck() {
 		}
 		return r.copied(n)
 	})
+	r.wakeConfirmed(false)
 }
 
-// advanceConfirmOffset wakes the consumers of the newly confirmed messages. It returns the number of awaited slaves, and the
-// offset that so many have.
+// advanceConfirmOffset returns the number of awaited slaves, and the offset that so many have. wakeConfirmed must follow.
 func (r staticMaster) advanceConfirmOffset() (slaves int, acked int64) {
 	c := &r.confirm
 	if !c.enabled.Load() {
@@ -183,13 +184,11 @@ func (r staticMaster) advanceConfirmOffset() (slaves int, acked int64) {
 	}
 	slaves = r.awaitedSlaves()
 	c.mu.Lock()
-	confirmed, acked := r.advanceLocked(slaves)
-	c.mu.Unlock()
-	r.wake(confirmed)
-	return slaves, acked
+	defer c.mu.Unlock()
+	return slaves, r.advanceLocked(slaves)
 }
 
-func (r staticMaster) advanceLocked(slaves int) (confirmed []store.Arrival, acked int64) {
+func (r staticMaster) advanceLocked(slaves int) (acked int64) {
 	c := &r.confirm
 	acked = r.copied(slaves)
 	end := r.localEnd()
@@ -203,14 +202,29 @@ func (r staticMaster) advanceLocked(slaves int) (confirmed []store.Arrival, acke
 	if end > c.offset {
 		c.offset = end
 		r.store.AdvanceConfirmOffset(end)
-		confirmed = c.held.release(end)
 	}
-	return confirmed, acked
+	return acked
 }
 
-func (r staticMaster) wake(confirmed []store.Arrival) {
+// maxInlineArrivals is the most messages that the flusher delivers itself. Waking other threads costs more than serving
+// so few pulls, but more of them would delay the next fsync.
+const maxInlineArrivals = 4
+
+// AfterFlush wakes the consumers of the messages that an fsync has confirmed. Call it after every OnFlush of the store.
+func (m *Manager) AfterFlush(inline bool) { m.wakeConfirmed(inline) }
+
+// wakeConfirmed wakes the consumers of the newly confirmed messages. With inline, this goroutine may serve their pulls.
+func (n *node) wakeConfirmed(inline bool) {
+	c := &n.confirm
+	var confirmed []store.Arrival
+	c.mu.Lock()
+	if c.woken < c.offset {
+		c.woken, confirmed = c.offset, c.held.release(c.offset)
+	}
+	c.mu.Unlock()
 	for _, a := range confirmed {
-		r.WakeConsumers(a)
+		a.Inline = inline && len(confirmed) <= maxInlineArrivals
+		n.WakeConsumers(a)
 	}
 }
 
@@ -222,9 +236,9 @@ func (r staticMaster) watchSlaveLag(ctx context.Context) error {
 		c.mu.Lock()
 		c.lag.check(r.copied(slaves), r.localEnd(), timeout)
 		inSync := c.lag.inSync
-		confirmed, _ := r.advanceLocked(slaves)
+		r.advanceLocked(slaves)
 		c.mu.Unlock()
-		r.wake(confirmed)
+		r.wakeConfirmed(false)
 		switch {
 		case wasInSync && !inSync && slaves > 0:
 			r.warnOfLaggingSlaves()

@@ -30,7 +30,7 @@ func TestHeldArrivalsAreBoundedAndWakeEveryQueue(t *testing.T) {
 	var held heldArrivals
 	const last = 2 * maxHeldArrivals
 	for end := int64(1); end <= last; end++ {
-		held.add(store.Arrival{QueueID: int32(end % 2), EndOffset: end, Alone: true})
+		held.add(store.Arrival{QueueID: int32(end % 2), EndOffset: end})
 	}
 	require.Len(t, held.release(last-2), maxHeldArrivals)
 	require.ElementsMatch(t, []store.Arrival{{QueueID: 1, EndOffset: last - 1}, {EndOffset: last}}, held.release(last))

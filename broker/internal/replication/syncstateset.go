@@ -80,7 +80,7 @@ func (s *syncStateSet) hold(a store.Arrival) bool {
 	if a.EndOffset <= s.confirmOffset {
 		return false
 	}
-	a.Alone = false // another goroutine reports it, together with others
+	a.Inline = false // another goroutine reports it, together with others
 	s.unconfirmed = append(s.unconfirmed, a)
 	return true
 }
