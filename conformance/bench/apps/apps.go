@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,6 +36,7 @@ type options struct {
 	rounds           int
 	duration, warmUp time.Duration
 	quick, syscalls  bool
+	volume           bool // the stores are on simulated cloud volumes
 	during           string
 }
 
@@ -43,6 +45,33 @@ type side struct {
 	name    string
 	kind    kind
 	program string // the rocketd executable, which is also the NameServer of Apache RocketMQ
+	// flipped reverses the server's default: rocketd responds before the fsync, and its peers after it.
+	flipped bool
+}
+
+// flushSettings has the setting of a flipped side. The floor has a flag instead.
+var flushSettings = map[kind]struct{ key, value string }{
+	rocketd: {"flushDiskType", "ASYNC_FLUSH"},
+	java:    {"flushDiskType", "SYNC_FLUSH"},
+	kafka:   {"log.flush.interval.messages", "1"},
+}
+
+// durable reports whether a single server of this side fsyncs a message before it acknowledges the send.
+func (s side) durable() bool { return (s.kind == rocketd) != s.flipped }
+
+// withFlipped returns the sides, each followed by its flipped twin.
+func withFlipped(sides []side) (all []side) {
+	for _, s := range sides {
+		all = append(all, s)
+		if setting, ok := flushSettings[s.kind]; ok {
+			s.name += fmt.Sprintf(", `%s=%s`", setting.key, setting.value)
+		} else {
+			s.name += " with fsync"
+		}
+		s.flipped = true
+		all = append(all, s)
+	}
+	return all
 }
 
 type kind string
@@ -80,7 +109,9 @@ func parseFlags() (o options, err error) {
 	flag.BoolVar(&o.syscalls, "syscalls", true, "count system calls in an additional turn, if perf is installed")
 	flag.StringVar(&o.during, "during", "", "shell command to run during each measured turn, such as a profiler; it gets $SIDE, $ROUND and $PIDS")
 	flag.BoolVar(&o.quick, "quick", false, "compare builds of rocketd: the client uses only the C1 compiler, which needs little warm-up,\n"+
-		"and the defaults are -sides rocketd -duration 2s -warm-up 3s")
+		"and the defaults are -sides rocketd -flipped=false -duration 2s -warm-up 3s")
+	flag.BoolVar(&o.volume, "volume", false, "put each store on a simulated cloud volume with ext4, which needs root and FUSE; the defaults are -rows 1,2,3 -sides rocketd,java")
+	flipped := flag.Bool("flipped", true, "in rows 1 to 3, also measure rocketd without an fsync, and its peers with one")
 	o.keys = map[string]string{}
 	flag.Func("set", "`key=value` for rocketd's broker.conf; can be repeated", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
@@ -90,20 +121,25 @@ func parseFlags() (o options, err error) {
 		o.keys[key] = value
 		return nil
 	})
-	if flag.Parse(); o.quick {
-		*sides, o.duration, o.warmUp = string(rocketd), 2*time.Second, 3*time.Second
-		flag.Parse() // explicit flags override these defaults
+	if flag.Parse(); o.volume {
+		*rows, *sides = "1,2,3", "rocketd,java"
 	}
+	if o.quick {
+		*sides, *flipped, o.duration, o.warmUp = string(rocketd), false, 2*time.Second, 3*time.Second
+	}
+	flag.Parse() // explicit flags override these defaults
 	if o.rounds < 1 || o.duration <= 0 {
 		return o, errors.New("-rounds and -duration must be positive")
 	}
-	if *rows != allRows || *sides != allSides || *builds != "" || len(o.keys) > 0 || o.quick {
+	if *rows != allRows || *sides != allSides || *builds != "" || len(o.keys) > 0 || o.quick || o.volume || !*flipped {
 		o.doc = ""
 	}
 	if o.rows, err = parseList("-rows", *rows, allRows); err != nil {
 		return o, err
 	}
-	o.sides, err = parseSides(*sides, *builds, o.bin)
+	if o.sides, err = parseSides(*sides, *builds, o.bin); *flipped {
+		o.sides = withFlipped(o.sides)
+	}
 	return o, err
 }
 
@@ -134,9 +170,9 @@ func parseSides(list, builds, bin string) (sides []side, err error) {
 		if program, err = filepath.Abs(path); err != nil {
 			return nil, err
 		}
-		sides = append(sides, side{name, rocketd, program})
+		sides = append(sides, side{name: name, kind: rocketd, program: program})
 	}
-	sides = append(sides, side{"floor", floor, ""}, side{"Apache RocketMQ", java, program}, side{"Kafka", kafka, ""})
+	sides = append(sides, side{name: "floor", kind: floor}, side{name: "Apache RocketMQ", kind: java, program: program}, side{name: "Kafka", kind: kafka})
 	return slices.DeleteFunc(sides, func(s side) bool { return !slices.Contains(kinds, string(s.kind)) }), nil
 }
 
@@ -148,6 +184,9 @@ func run(o options) (err error) {
 		return err
 	}
 	b := &benchmark{options: o, home: home, clients: map[library]*client{}, began: time.Now()}
+	if o.volume {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2*len(o.sides)) // each volume keeps two threads in system calls
+	}
 	if o.syscalls {
 		b.syscalls = canCountSyscalls()
 	}

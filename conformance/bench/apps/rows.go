@@ -34,6 +34,7 @@ type load struct {
 	rate  int           // messages per second; 0 is unlimited
 	delay time.Duration // of scheduled messages
 	kinds []kind        // the sides that support the load
+	flips bool          // the flipped sides are measured too
 }
 
 // topology is a way to deploy each side. Its loads share the warm servers.
@@ -45,8 +46,8 @@ type topology struct {
 
 var topologies = []topology{
 	{replicas: 1, loads: []load{
-		{rows: []string{"1", "2"}, title: "2,000/s", rate: pacedRate, kinds: []kind{rocketd, floor, java, kafka}},
-		{rows: []string{"3"}, title: "unlimited rate", kinds: []kind{rocketd, java, kafka}},
+		{rows: []string{"1", "2"}, title: "2,000/s", rate: pacedRate, kinds: []kind{rocketd, floor, java, kafka}, flips: true},
+		{rows: []string{"3"}, title: "unlimited rate", kinds: []kind{rocketd, floor, java, kafka}, flips: true},
 		{rows: []string{"6"}, title: "scheduled, 2,000/s", rate: pacedRate, delay: 2 * time.Second, kinds: []kind{rocketd, java}},
 	}},
 	{replicas: 3, loads: []load{{rows: []string{"4"}, title: "three replicas, 2,000/s", rate: pacedRate, kinds: []kind{rocketd, java, kafka}}}},
@@ -81,7 +82,7 @@ func (b *benchmark) runTopology(ctx context.Context, t topology) (err error) {
 		var measured []*deployment
 		// The JVM servers come first, because their warm-up also warms the clients.
 		for _, s := range slices.Backward(b.sides) {
-			if !slices.Contains(l.kinds, s.kind) {
+			if !slices.Contains(l.kinds, s.kind) || (s.flipped && !l.flips) {
 				continue
 			}
 			if started[s] == nil {

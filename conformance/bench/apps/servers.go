@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"rocketd/conformance/bench/benchrun"
+	"rocketd/conformance/bench/diskbench/volume"
 	"rocketd/conformance/target"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -32,6 +33,7 @@ type deployment struct {
 	side
 	topology
 	home    string
+	dataDir string           // contains the stores
 	addr    string           // what the clients connect to
 	names   *target.Server   // nil for Kafka and the floor
 	brokers []*target.Server // empty for Kafka and the floor
@@ -55,7 +57,7 @@ func (d *deployment) library() library {
 // start starts the servers. The caller calls close, also after an error.
 func (d *deployment) start(o options, parent string) (err error) {
 	if d.kind == floor {
-		s, stop, err := benchrun.StartFloor(o.bin, false, "-deliver")
+		s, stop, err := benchrun.StartFloor(o.bin, d.flipped, "-deliver")
 		if err == nil {
 			d.addr = s.Addr
 			d.add(s.PID, stop)
@@ -64,6 +66,11 @@ func (d *deployment) start(o options, parent string) (err error) {
 	}
 	if d.home, err = os.MkdirTemp(parent, string(d.kind)+"-"); err != nil {
 		return err
+	}
+	if d.dataDir = d.home; o.volume {
+		if err := d.mountVolume(); err != nil {
+			return err
+		}
 	}
 	ports := make([]int, d.replicas+1) // each has free neighbors; the last is the NameServer's
 	for i := range ports {
@@ -75,6 +82,24 @@ func (d *deployment) start(o options, parent string) (err error) {
 		return d.startKafka(ports[:d.replicas])
 	}
 	return d.startRocketMQ(ports[:d.replicas], ports[d.replicas], o.keys)
+}
+
+// mountVolume puts the stores on a volume with the defaults of `make bench-disks`.
+func (d *deployment) mountVolume() error {
+	v, err := volume.Mount(filepath.Join(d.home, "volume"), volume.Options{FileSystem: "ext4", ReadAheadKiB: 128})
+	if err != nil {
+		return err
+	}
+	v.SetLimits(volume.Limits{IOPS: 3000, MBPerSecond: 125, Latency: 700 * time.Microsecond})
+	d.dataDir, d.stops = v.Dir, append(d.stops, v.Close)
+	return nil
+}
+
+// addFlushSetting adds the setting of a flipped side to a server's keys.
+func (d *deployment) addFlushSetting(keys map[string]string) {
+	if setting := flushSettings[d.kind]; d.flipped {
+		keys[setting.key] = setting.value
+	}
 }
 
 // Offsets from a Broker's port.
@@ -113,7 +138,7 @@ func (d *deployment) startRocketMQ(ports []int, namesPort int, rocketdKeys map[s
 		name := fmt.Sprint("broker", i)
 		keys := map[string]string{
 			"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "listenPort": fmt.Sprint(port),
-			"namesrvAddr": d.names.Addr, "storePathRootDir": filepath.Join(d.home, name, "store"), "diskMaxUsedSpaceRatio": "95",
+			"namesrvAddr": d.names.Addr, "storePathRootDir": filepath.Join(d.dataDir, name, "store"), "diskMaxUsedSpaceRatio": "95",
 			"metricsPromExporterHost": "127.0.0.1", "metricsPromExporterPort": fmt.Sprint(port + metricsPort),
 			"brokerFastFailureEnable": "false", // a cold JVM would reject the warm-up
 		}
@@ -121,6 +146,7 @@ func (d *deployment) startRocketMQ(ports []int, namesPort int, rocketdKeys map[s
 			keys["brokerId"] = fmt.Sprint(i + 1)
 		}
 		maps.Copy(keys, shared)
+		d.addFlushSetting(keys)
 		return d.spawn(name, keys, func(home, config string) (*exec.Cmd, error) { return d.brokerCommand(home, config, port) })
 	})
 }
@@ -201,7 +227,7 @@ func (d *deployment) startKafka(ports []int) error {
 	return inParallel(ports, func(i, port int) error {
 		name := fmt.Sprint("node", i)
 		keys := map[string]string{
-			"process.roles": "broker,controller", "node.id": fmt.Sprint(i + 1), "log.dirs": filepath.Join(d.home, name, "data"),
+			"process.roles": "broker,controller", "node.id": fmt.Sprint(i + 1), "log.dirs": filepath.Join(d.dataDir, name, "data"),
 			"listeners":                 fmt.Sprintf("PLAINTEXT://%s,CONTROLLER://%s", loopback(port), loopback(port+electionPort)),
 			"controller.listener.names": "CONTROLLER", "controller.quorum.voters": voters(ports, ","),
 			"num.partitions": fmt.Sprint(queues), "default.replication.factor": replicas,
@@ -209,6 +235,7 @@ func (d *deployment) startKafka(ports []int) error {
 			"offsets.topic.replication.factor": replicas, "offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0",
 			"broker.session.timeout.ms": pauseTimeoutMs, "replica.lag.time.max.ms": pauseTimeoutMs, "controller.quorum.fetch.timeout.ms": pauseTimeoutMs,
 		}
+		d.addFlushSetting(keys)
 		return d.spawn(name, keys, func(home, config string) (*exec.Cmd, error) {
 			return target.JavaCommand(home, classes, append(d.jvmFlags(), "-XX:MaxGCPauseMillis=20"), "KafkaNode", config), nil
 		})

@@ -83,7 +83,7 @@ func rowTable(results []result) string {
 	}
 	text += "\n" + notes(results)
 	for _, r := range results[1:] {
-		if first := results[0]; r.kind == rocketd {
+		if first := results[0]; r.kind == rocketd && !r.flipped {
 			text += fmt.Sprintf("* %s / %s by round: CPU %s, p99 %s, context switches %s\n", r.name, first.name,
 				ratios(r.cpuMicros, first.cpuMicros).Spread(), ratios(r.p99Ms, first.p99Ms).Spread(), ratios(r.switches, first.switches).Spread())
 		}
@@ -99,28 +99,52 @@ func ratios(a, b rounds.Values) (each rounds.Values) {
 	return each
 }
 
-// goal is an upper limit for a metric of rocketd, relative to the best of some peers.
+// goal is a limit for a metric of rocketd, relative to the best of some peers with their defaults.
 type goal struct {
-	row    string
-	metric string
-	peers  []kind // if empty, the limit is absolute
-	limit  float64
-	value  func(own, peer result) float64
+	row     string
+	durable bool // the goal is for the sides that fsync before they respond, or else for the others
+	metric  string
+	peers   []kind // if empty, the limit is absolute
+	bound   bound
+	limit   float64
+	value   func(own, peer result) float64
 }
+
+type bound string
+
+const (
+	atMost  bound = "at most"
+	atLeast bound = "at least" // for a single peer
+)
+
+func (g goal) metBy(value float64) bool {
+	if g.bound == atLeast {
+		return value >= g.limit
+	}
+	return value <= g.limit
+}
+
+func rateRatio(own, peer result) float64 { return own.perSecond.Median() / peer.perSecond.Median() }
+
+func p99Ratio(own, peer result) float64 { return own.p99Ms.Median() / peer.p99Ms.Median() }
 
 func cpuRatio(own, peer result) float64 { return own.cpuMicros.Median() / peer.cpuMicros.Median() }
 
 func worstP99Ratio(own, peer result) float64 { return slices.Max(ratios(own.p99Ms, peer.p99Ms)) }
 
 var goals = []goal{
-	{"1", "CPU / Apache RocketMQ's", []kind{java}, 0.2, cpuRatio},
-	{"1", "CPU / Kafka's", []kind{kafka}, 0.33, cpuRatio},
-	{"2", "p99 / the better peer's, worst round", []kind{java, kafka}, 1, worstP99Ratio},
-	{"3", "CPU / Kafka's", []kind{kafka}, 0.2, cpuRatio},
-	{"4", "CPU / the better peer's", []kind{java, kafka}, 0.5, cpuRatio},
-	{"5", "CPU / Apache RocketMQ's", []kind{java}, 0.33, cpuRatio},
-	{"6", "CPU / Apache RocketMQ's", []kind{java}, 0.35, cpuRatio},
-	{"6", "p99 lateness, ms", nil, 10, func(own, _ result) float64 { return own.p99Ms.Median() }},
+	{"1", true, "CPU / Apache RocketMQ's", []kind{java}, atMost, 0.6, cpuRatio},
+	{"2", true, "p99 / Apache RocketMQ's", []kind{java}, atMost, 0.6, p99Ratio},
+	{"3", true, "messages/s / Apache RocketMQ's", []kind{java}, atLeast, 1.5, rateRatio},
+	{"3", true, "CPU / Apache RocketMQ's", []kind{java}, atMost, 0.35, cpuRatio},
+	{"1", false, "CPU / Apache RocketMQ's", []kind{java}, atMost, 0.2, cpuRatio},
+	{"1", false, "CPU / Kafka's", []kind{kafka}, atMost, 0.33, cpuRatio},
+	{"2", false, "p99 / the better peer's, worst round", []kind{java, kafka}, atMost, 1, worstP99Ratio},
+	{"3", false, "CPU / Kafka's", []kind{kafka}, atMost, 0.2, cpuRatio},
+	{"4", true, "CPU / the better peer's", []kind{java, kafka}, atMost, 0.5, cpuRatio},
+	{"5", true, "CPU / Apache RocketMQ's", []kind{java}, atMost, 0.33, cpuRatio},
+	{"6", true, "CPU / Apache RocketMQ's", []kind{java}, atMost, 0.35, cpuRatio},
+	{"6", true, "p99 lateness, ms", nil, atMost, 10, func(own, _ result) float64 { return own.p99Ms.Median() }},
 }
 
 // of returns the goal's metric for a side, or false if one of the peers was not measured.
@@ -129,7 +153,7 @@ func (g goal) of(own result, results []result) (value float64, ok bool) {
 		return g.value(own, result{}), true
 	}
 	for _, k := range g.peers {
-		i := slices.IndexFunc(results, func(r result) bool { return r.kind == k && r.title == own.title })
+		i := slices.IndexFunc(results, func(r result) bool { return r.kind == k && !r.flipped && r.title == own.title })
 		if i < 0 {
 			return 0, false
 		}
@@ -142,20 +166,21 @@ func (g goal) of(own result, results []result) (value float64, ok bool) {
 func goalTable(results []result) (text string) {
 	for _, g := range goals {
 		for _, r := range results {
-			if r.kind.isJVM() || !slices.Contains(r.rows, g.row) {
+			if r.kind.isJVM() || r.durable() != g.durable || !slices.Contains(r.rows, g.row) {
 				continue
 			}
 			if value, ok := g.of(r, results); ok {
 				verdict := "met"
-				if value > g.limit {
+				if !g.metBy(value) {
 					verdict = "missed"
 				}
 				if slices.ContainsFunc(results, func(other result) bool {
-					return other.title == r.title && (other.side == r.side || slices.Contains(g.peers, other.kind)) && (other.cold() || other.behind())
+					isPeer := slices.Contains(g.peers, other.kind) && !other.flipped
+					return other.title == r.title && (other.side == r.side || isPeer) && (other.cold() || other.behind())
 				}) {
 					verdict += ", but see the row's notes"
 				}
-				text += rounds.Row(g.row, r.title, g.metric, r.name, fmt.Sprintf("%.2f", value), fmt.Sprint(g.limit), verdict)
+				text += rounds.Row(g.row, r.title, g.metric, r.name, fmt.Sprintf("%.2f", value), fmt.Sprint(g.bound, " ", g.limit), verdict)
 			}
 		}
 	}

@@ -10,9 +10,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"log"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -25,6 +27,7 @@ import (
 const (
 	readBufferBytes = 256 << 10 // also the largest request
 	maxBacklogBytes = 256 << 20 // of one queue
+	ringBytes       = 16 << 20
 	onewayFlag      = 2
 
 	routeFormat = `{"brokerDatas":[{"cluster":"DefaultCluster","brokerName":"floor","brokerAddrs":{"0":%q}}],` +
@@ -57,8 +60,13 @@ type deliverer struct {
 	responded []*connection
 }
 
-// deliver serves l forever. The messages of one poll share a write to f.
-func deliver(l net.Listener, f *os.File) {
+// deliver serves l forever. The messages of one poll share a write to f, and with fsync also an fsync before the responses.
+func deliver(l net.Listener, f *os.File, fsync bool) {
+	defer runtime.KeepAlive(f) // only its descriptor is used
+	var ring *syncedRing
+	if fsync {
+		ring = newSyncedRing(f)
+	}
 	listener, err := l.(*net.TCPListener).File()
 	check(err)
 	defer listener.Close()
@@ -91,7 +99,9 @@ func deliver(l net.Listener, f *os.File) {
 				c.fd = -1 // its waiting pulls must not reach a connection that reuses the descriptor
 			}
 		}
-		check(writeAll(fileFD, d.unwritten))
+		if check(writeAll(fileFD, d.unwritten)); fsync && len(d.unwritten) > 0 {
+			ring.sync(len(d.unwritten))
+		}
 		for _, q := range d.changed {
 			d.completePull(q)
 		}
@@ -100,6 +110,31 @@ func deliver(l net.Listener, f *os.File) {
 			c.out = c.out[:0]
 		}
 		d.unwritten, d.changed, d.responded = d.unwritten[:0], d.changed[:0], d.responded[:0]
+	}
+}
+
+// syncedRing overwrites the same ringBytes of a file again and again, so that no fsync has to allocate blocks.
+type syncedRing struct{ fd, position int }
+
+func newSyncedRing(f *os.File) *syncedRing {
+	block := make([]byte, 16<<10) // a larger write would create large pages, which make each fsync slower
+	for at := 0; at < 2*ringBytes; at += len(block) {
+		_, err := f.WriteAt(block, int64(at))
+		check(err)
+	}
+	check(f.Sync())
+	return &syncedRing{fd: int(f.Fd())}
+}
+
+// sync fsyncs a write of n bytes.
+func (r *syncedRing) sync(n int) {
+	if _, _, errno := syscall.RawSyscall(syscall.SYS_FDATASYNC, uintptr(r.fd), 0, 0); errno != 0 {
+		log.Fatal(errno)
+	}
+	if r.position += n; r.position >= ringBytes {
+		_, err := syscall.Seek(r.fd, 0, io.SeekStart)
+		check(err)
+		r.position = 0
 	}
 }
 

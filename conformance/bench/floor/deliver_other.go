@@ -12,4 +12,4 @@ import (
 	"os"
 )
 
-func deliver(net.Listener, *os.File) { log.Fatal("-deliver needs Linux") }
+func deliver(net.Listener, *os.File, bool) { log.Fatal("-deliver needs Linux") }

@@ -105,10 +105,10 @@ func main() {
 	fsync := flag.Bool("fsync", false, "respond only after fsync")
 	probing := flag.Bool("probe", false, "measure the disk's fsync and exit")
 	grpcAddr := flag.String("grpc", "", "listen address for gRPC sends; empty: none")
-	delivering := flag.Bool("deliver", false, "serve the official remoting client as NameServer and Broker; excludes -fsync and -grpc")
+	delivering := flag.Bool("deliver", false, "serve the official remoting client as NameServer and Broker; excludes -grpc")
 	flag.Parse()
-	if *delivering && (*fsync || *grpcAddr != "") {
-		log.Fatal("-deliver cannot be combined with -fsync or -grpc")
+	if *delivering && *grpcAddr != "" {
+		log.Fatal("-deliver cannot be combined with -grpc")
 	}
 	f, err := os.Create(*path)
 	if err != nil {
@@ -122,7 +122,7 @@ func main() {
 		go flush(f)
 	}
 	if *delivering {
-		deliver(listen(*addr), f)
+		deliver(listen(*addr), f, *fsync)
 		return
 	}
 	st := &store{f: f, fsync: *fsync}
