@@ -72,7 +72,7 @@ func (m *machine) startWhileTheSlaveIsUnreachable() {
 func testRecoverFromSlave(t *testing.T, java bool, partitioned string, restart func(*machine)) {
 	w := newMachines(t, master, slave)
 	w.machines[slave].java = java
-	w.configure(master, map[string]string{"flushIntervalCommitLog": "600000", "flushIntervalConsumeQueue": "600000"})
+	w.configure(master, map[string]string{"flushDiskType": "ASYNC_FLUSH", "flushIntervalCommitLog": "600000", "flushIntervalConsumeQueue": "600000"})
 	w.giveDisk(master)
 	w.machines[master].start()
 	require.NoError(t, w.cluster(master).CreateTopic(topic, 1))

@@ -69,6 +69,7 @@ func (w *writer) writeFailedSync(p peer) {
 }
 
 func (w *testbed) requireFailedSync() {
+	w.set(1, map[string]string{"flushDiskType": "ASYNC_FLUSH"}) // with SYNC_FLUSH, no acknowledged message can be missing
 	w.start(1)
 	require.Contains(w.t, w.nodes[1].String(), `"cause":"possible-loss"`)
 	w.at(1).sendAll("Plain", numbered(20, 22))
