@@ -129,6 +129,8 @@ func (c *Cluster) addBroker(folder string, kind Kind, keys map[string]string) (*
 		s.launch = func() (running, error) { return binary(home, "mqbroker", "-c", file) }
 	case kind == Java:
 		s.launch = func() (running, error) { return javaBroker(PeerRelease, home, file, c.serverFlags("512m")) }
+	case kind == Java4:
+		s.launch = func() (running, error) { return java4(home, "broker", "BrokerStartup", file) }
 	}
 	return s, s.Start()
 }
