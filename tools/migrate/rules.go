@@ -37,7 +37,7 @@ var rules = []rule{
 		applies: func(b *Broker) bool { return b.isSyncMaster() && !b.sets("inSyncReplicas") },
 		effect: "Once a slave has been in sync, this SYNC_MASTER waits for it, and sends get SLAVE_NOT_AVAILABLE while it is down, also during its " +
 			"restart. Apache RocketMQ 5.x does not wait without inSyncReplicas; 4.x does, even before a slave has connected.",
-		action: "nothing, or set inSyncReplicas=2 to wait from the first start, or inSyncReplicas=1 not to wait. After you remove the slave, run mqadmin forgetSlave.",
+		action: "nothing, or set inSyncReplicas=2 to wait from the first start, or inSyncReplicas=1 not to wait. After removing the slave, run mqadmin forgetSlave.",
 	},
 	{
 		id:      "java4-slave-down",

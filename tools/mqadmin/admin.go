@@ -258,7 +258,8 @@ func Names() []string {
 }
 
 func allCommands() []*command {
-	return slices.Concat(commands, plainACLCommands(), []*command{doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand()})
+	own := []*command{doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand()}
+	return slices.Concat(commands, plainACLCommands(), own)
 }
 
 func find(name string) *command {
