@@ -7,6 +7,8 @@ package main
 import (
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	"rocketd/broker"
 	"rocketd/internal/base/settings"
 	"rocketd/internal/base/vfs"
@@ -33,7 +35,7 @@ func (c *migrationCheck) collectFacts(d *dryRun) {
 	c.facts = c.o.describeBroker(c.cfg, d.fs)
 	c.facts.TopicAttributes = migrate.ReadTopicAttributes(d.fs, c.store)
 	c.facts.MemoryBytes, c.facts.Networks = vfs.PhysicalMemory(), len(hostNetworks())
-	c.facts.MeasureFsync = func() (time.Duration, error) { return migrate.MeasureFsync(c.logPaths()) }
+	c.facts.MeasureFsync = func() (time.Duration, error) { return migrate.MeasureFsync(clockwork.NewRealClock(), c.logPaths()) }
 	for _, dir := range append(c.logPaths(), splitPaths(c.cfg.ReadOnlyCommitLogStorePaths)...) {
 		segments, _ := d.fs.List(dir) // the dry run reports an unreadable directory
 		for _, segment := range segments {

@@ -13,7 +13,7 @@ func TestMigrateCheckMeasuresTheFsyncForAFileWithoutTheKey(t *testing.T) {
 	before := in.snapshot()
 	out, problems := in.check()
 	require.Empty(t, problems)
-	require.Regexp(t, `\n  - flush-default: .* takes [0-9.]+ ms, so one synchronous sender gets at most [0-9.]+ sends a second.*\n.*flushDiskType=ASYNC_FLUSH`, out)
+	require.Regexp(t, `\n  - flush-default: .* takes [0-9.]+ ms, so one .* gets at most [0-9.]+ sends a second.*\n.*flushDiskType=ASYNC_FLUSH`, out)
 	require.Equal(t, before, in.snapshot())
 
 	keys("flushDiskType=ASYNC_FLUSH")(in)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"golang.org/x/sys/unix"
 )
 
@@ -23,12 +24,12 @@ const (
 )
 
 // MeasureFsync returns the median time to write and fsync one message on the slowest disk of the given directories.
-func MeasureFsync(dirs []string) (slowest time.Duration, err error) {
+func MeasureFsync(clock clockwork.Clock, dirs []string) (slowest time.Duration, err error) {
 	if len(dirs) == 0 {
 		return 0, errors.New("the commit log has no directory")
 	}
 	for _, dir := range dirs {
-		median, err := measureIn(nearestExisting(dir))
+		median, err := measureIn(clock, nearestExisting(dir))
 		if err != nil {
 			return 0, err
 		}
@@ -45,7 +46,7 @@ func nearestExisting(dir string) string {
 	return dir
 }
 
-func measureIn(dir string) (time.Duration, error) {
+func measureIn(clock clockwork.Clock, dir string) (time.Duration, error) {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) == nil && uint32(disk.Type) == unix.BTRFS_SUPER_MAGIC {
 		return 0, errors.New("btrfs skips the fsync of a temporary file")
@@ -65,12 +66,12 @@ func measureIn(dir string) (time.Duration, error) {
 		return 0, err
 	}
 	var times []time.Duration
-	for deadline := time.Now().Add(maxProbeTime); len(times) == 0 || (len(times) < maxProbes && time.Now().Before(deadline)); {
-		began := time.Now()
+	for deadline := clock.Now().Add(maxProbeTime); len(times) == 0 || (len(times) < maxProbes && clock.Now().Before(deadline)); {
+		began := clock.Now()
 		if err := write(probeBytes, len(times)*probeBytes); err != nil {
 			return 0, err
 		}
-		times = append(times, max(time.Since(began), time.Microsecond))
+		times = append(times, max(clock.Since(began), time.Microsecond))
 	}
 	slices.Sort(times)
 	return times[len(times)/2], nil

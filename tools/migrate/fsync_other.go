@@ -9,9 +9,11 @@ package migrate
 import (
 	"errors"
 	"time"
+
+	"github.com/jonboulle/clockwork"
 )
 
 // MeasureFsync always fails.
-func MeasureFsync([]string) (time.Duration, error) {
+func MeasureFsync(clockwork.Clock, []string) (time.Duration, error) {
 	return 0, errors.New("only Linux can do that without creating a file in the store")
 }
