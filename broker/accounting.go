@@ -68,7 +68,7 @@ func (b *Broker) reportPossibleLoss(promoted bool) {
 	reason := "the machine may have stopped with unflushed messages (flushDiskType=ASYNC_FLUSH)"
 	if promoted {
 		reason = b.replication.DescribePromotion()
-	} else if (b.cfg.Load().FlushDiskType == store.SyncFlush && !b.store.UsedByJava()) || b.store.Killed() { // Java's default is ASYNC_FLUSH
+	} else if (b.cfg.Load().FlushDiskType == store.SyncFlush && !b.store.MayBeFromJava()) || b.store.Killed() { // Java's default is ASYNC_FLUSH
 		return
 	}
 	newest := "the commit log is empty"

@@ -433,7 +433,7 @@ func (r *recovery) finish(end int64, stop error) error {
 	if r.oldMarker.commitsRecorded && s.Continued() {
 		s.commits.before = end
 	}
-	s.usedByJava = r.usedByJava()
+	s.usedByJava, s.unmarked = r.usedByJava(), !r.markerIntact
 	l.lastStoreMs = r.lastMs
 	s.dispatch.done.Store(done)
 	s.dispatch.doneMs = doneMs

@@ -144,6 +144,7 @@ type Store struct {
 	lost         losses
 	ran          atomic.Bool // Run was called
 	usedByJava   bool
+	unmarked     bool // Open found no intact recovery marker
 	commits      recordedCommits
 
 	// flushing is held while the commit log is fsynced or truncated. Lock order: dispatch, flushing, append lock.
@@ -466,6 +467,9 @@ func (s *Store) Killed() bool { return s.killed }
 
 // UsedByJava reports whether a Java Broker has used the data directory since rocketd last did.
 func (s *Store) UsedByJava() bool { return s.usedByJava }
+
+// MayBeFromJava is UsedByJava, but also true for a data directory that rocketd has never used.
+func (s *Store) MayBeFromJava() bool { return s.usedByJava || s.unmarked }
 
 // Marks returns the commit log's current offsets.
 func (s *Store) Marks() Marks {
