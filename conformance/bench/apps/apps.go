@@ -110,7 +110,8 @@ func parseFlags() (o options, err error) {
 	flag.StringVar(&o.during, "during", "", "shell command to run during each measured turn, such as a profiler; it gets $SIDE, $ROUND and $PIDS")
 	flag.BoolVar(&o.quick, "quick", false, "compare builds of rocketd: the client uses only the C1 compiler, which needs little warm-up,\n"+
 		"and the defaults are -sides rocketd -flipped=false -duration 2s -warm-up 3s")
-	flag.BoolVar(&o.volume, "volume", false, "put each store on a simulated cloud volume with ext4, which needs root and FUSE; the defaults are -rows 1,2,3 -sides rocketd,java")
+	flag.BoolVar(&o.volume, "volume", false, "put each store on a simulated cloud volume with ext4, which needs root and FUSE;\n"+
+		"the defaults are -rows 1,2,3 -sides rocketd,java")
 	flipped := flag.Bool("flipped", true, "in rows 1 to 3, also measure rocketd without an fsync, and its peers with one")
 	o.keys = map[string]string{}
 	flag.Func("set", "`key=value` for rocketd's broker.conf; can be repeated", func(text string) error {
