@@ -127,6 +127,9 @@ func (c *checker) checkCompletion(m *message) {
 		return
 	}
 	for _, group := range c.waiting(m) {
+		if c.except(missedReset, c.missesReset(m, group)) {
+			continue
+		}
 		if !c.except(lostRetry, m.by(group).has(c.retryLeftMaster)) {
 			c.report(Skipped, m.send, "is in its topic, but group %s never processed it", group)
 		} else {

@@ -25,11 +25,13 @@ const (
 	lateAck        exception = "late-ack"
 	lostLock       exception = "lost-lock"
 	lostRetry      exception = "lost-retry"
+	missedReset    exception = "missed-reset"
 	forwarding     exception = "forwarding"
 )
 
 var exceptions = []exception{
-	duringFault, stalled, staleRoute, lateRequest, clockSkew, openConnection, proxyRetry, rebalance, lateAck, lostLock, lostRetry, forwarding,
+	duringFault, stalled, staleRoute, lateRequest, clockSkew, openConnection, proxyRetry, rebalance, lateAck, lostLock, lostRetry, missedReset,
+	forwarding,
 }
 
 // except returns applies, and counts the exception if it does. Call it last in a condition, so that the count shows

@@ -25,6 +25,13 @@ const (
 // Only the consumer of workload.Restore is ahead of it.
 func (f *fault) restoreGroup() {
 	g, first := f.group, f.group.replicas[0]
+	var err error
+	master, restore := g.master.addr(), g.restore
+	f.unlocked(func() { restore, err = f.clients.BeforeRestore(g.name, master) })
+	if err != nil {
+		f.violate(restoreRewind, "before the restore of %s: %v", g.name, err)
+		return
+	}
 	f.parallel(g.slaves(), (*host).stop)
 	f.parallel(g.replicas, (*host).stop)
 	backup := g.master.disk.files.Clone()
@@ -40,9 +47,8 @@ func (f *fault) restoreGroup() {
 	if !f.settle() {
 		return
 	}
-	var err error
-	master, restore := g.master.addr(), g.restore
-	f.unlocked(func() { restore, err = f.clients.AfterRestore(g.name, master) })
+	master = g.master.addr()
+	f.unlocked(func() { err = restore.AfterRestore(master) })
 	if err != nil {
 		f.violate(restoreRewind, "after the restore of %s: %v", g.name, err)
 		return

@@ -14,8 +14,8 @@ import (
 // reusedOffsets is the number of messages that the group has lost, and stores again after the restore.
 const reusedOffsets = 3
 
-// Restore has two consumers of the probe queue. One has read the lost messages, and stays away until Check. The other has not,
-// and pulls at once.
+// Restore has two consumers of the probe queue, which the backup knows. One has read the lost messages, and stays away until
+// Check. The other has not, and pulls at once.
 type Restore struct {
 	client        *client
 	queue         history.Queue
@@ -23,28 +23,39 @@ type Restore struct {
 	firstNew      int64 // other workloads may have sent earlier ones since the restore
 }
 
-// AfterRestore sends the first messages to the probe queue of a restored master.
-func (c *Clients) AfterRestore(broker, master string) (*Restore, error) {
+// BeforeRestore introduces the consumers to the master whose store will be the backup.
+func (c *Clients) BeforeRestore(broker, master string) (*Restore, error) {
 	r := &Restore{client: c.operator, queue: history.Queue{Broker: broker, Topic: probeTopic},
 		late: puller{group: "restore-late", broadcast: true}, current: puller{group: "restore-current", broadcast: true}}
-	for _, group := range []string{r.late.group, r.current.group} { // this also replaces an old connection
-		if err := r.insist(master, groupRequest(group, manyRetries, nil)).err(); err != nil {
+	for _, p := range []*puller{&r.late, &r.current} {
+		if err := r.insist(master, groupRequest(p.group, manyRetries, nil)).err(); err != nil {
 			return nil, err
 		}
+		if err := r.join(master, p).err(); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// AfterRestore sends the first messages to the probe queue of the restored master.
+func (r *Restore) AfterRestore(master string) error {
+	if err := r.join(master, &r.current).err(); err != nil { // this also replaces an old connection
+		return err
 	}
 	for i := range reusedOffsets {
 		sent := r.client.sendProbe(master, 1)
 		if !sent.ok() {
-			return nil, sent.err()
+			return sent.err()
 		}
 		if i == 0 {
 			r.firstNew = sent.number("queueOffset")
 		}
 	}
 	if resp := r.pull(master, &r.current, 0); !resp.ok() && resp.Code != protocol.PullOffsetMoved { // retention may have deleted offset 0
-		return nil, resp.err()
+		return resp.err()
 	}
-	return r, nil
+	return nil
 }
 
 // Check fails unless the master rewinds the late consumer, and only that one.
@@ -59,12 +70,16 @@ func (r *Restore) Check(master string) error {
 	return nil
 }
 
-func (r *Restore) pull(master string, p *puller, offset int64) response {
+func (r *Restore) join(master string, p *puller) response {
 	heartbeat := protocol.Heartbeat{ClientID: r.client.name, ConsumerDataSet: []protocol.ConsumerData{{
 		GroupName: p.group, ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Broadcasting,
 		SubscriptionDataSet: []protocol.SubscriptionData{p.subscription(probeTopic)},
 	}}}
-	if resp := r.insist(master, jsonRequest(protocol.HeartBeat, heartbeat)); !resp.ok() {
+	return r.insist(master, jsonRequest(protocol.HeartBeat, heartbeat))
+}
+
+func (r *Restore) pull(master string, p *puller, offset int64) response {
+	if resp := r.join(master, p); !resp.ok() {
 		return resp
 	}
 	return r.client.call(master, p.request(r.queue, offset, 0))
