@@ -5,17 +5,12 @@
 package broker
 
 import (
-	"time"
-
 	"rocketd/broker/internal/accounting"
 	"rocketd/broker/internal/accounting/consumption"
 	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/pop"
-	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
-	"rocketd/protocol/message"
 	"rocketd/remoting"
-	"rocketd/store"
 )
 
 func (b *Broker) connectAccounting(cfg *Config) {
@@ -60,21 +55,4 @@ func (b *Broker) recordBroadcastPull(c *remoting.Call, by clients.Broadcaster, h
 	if skipped > 0 {
 		b.accounting.BroadcastSkipped(by.ClientID, h, skipped, why)
 	}
-}
-
-// reportPossibleLoss records that a fixed master may lack acknowledged messages. It saves the record at once, because the next
-// start no longer detects the cause.
-func (b *Broker) reportPossibleLoss(promoted bool) {
-	reason := "the machine may have stopped with unflushed messages (flushDiskType=ASYNC_FLUSH)"
-	if promoted {
-		reason = b.replication.DescribePromotion()
-	} else if (b.cfg.Load().FlushDiskType == store.SyncFlush && !b.store.MayBeFromJava()) || b.store.Killed() { // Java's default is ASYNC_FLUSH
-		return
-	}
-	newest := "the commit log is empty"
-	if last, _, err := b.store.LastRecord(); err == nil && last != nil {
-		newest = "the newest remaining message was stored at " + time.UnixMilli(message.RecordStoreTimestamp(last)).Format("2006-01-02 15:04:05.000 MST")
-	}
-	b.accounting.Discard(diagnostics.Discard{Cause: diagnostics.CausePossibleLoss, Remark: reason + "; " + newest}, diagnostics.Place{})
-	b.accounting.Diagnosis.SaveDiscards()
 }

@@ -28,9 +28,9 @@ func defaultBroadcastSettings() BroadcastSettings {
 	return BroadcastSettings{EnableBroadcastOffsetStore: true, BroadcastOffsetExpireSecond: 120, BroadcastOffsetExpireMaxSecond: 300}
 }
 
-func (b *Broker) newPositions(clientsFile, lossFile *jsontable.File) *offsetreset.Tracker {
+func (b *Broker) newPositions(clientsFile *jsontable.File) *offsetreset.Tracker {
 	return offsetreset.New(offsetreset.Deps{
-		Clock: b.clock, Topics: b.topics, Offsets: b.offsets, Consumers: b.clients.Consumers, ClientsFile: clientsFile, LossFile: lossFile,
+		Clock: b.clock, Topics: b.topics, Offsets: b.offsets, Consumers: b.clients.Consumers, ClientsFile: clientsFile,
 		Settings: func() offsetreset.Settings {
 			cfg := b.cfg.Load()
 			return offsetreset.Settings{
@@ -51,10 +51,6 @@ func (b *Broker) newPositions(clientsFile, lossFile *jsontable.File) *offsetrese
 		LogStart:     func() int64 { return b.store.Marks().Min },
 		IsRecent: func(phyOffset int64) bool {
 			return isRecent(b.store, phyOffset, b.cfg.Load().AccessMessageInMemoryMaxRatio)
-		},
-		ReadsFromSlave: func(name string, phyOffset int64) bool {
-			group, ok := b.groups.Get(name)
-			return ok && b.suggestedBrokerID(b.cfg.Load(), group, phyOffset) != 0
 		},
 		WakePulls: func(topic string, queueID int32) {
 			b.parked.Recheck(longpoll.Key{Topic: topic, QueueID: queueID}, math.MaxInt64)

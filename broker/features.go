@@ -9,7 +9,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"rocketd/broker/internal/delay"
@@ -18,7 +17,6 @@ import (
 	"rocketd/internal/model/deletion"
 	"rocketd/protocol/message"
 	"rocketd/store"
-	"rocketd/store/layout"
 )
 
 const (
@@ -66,9 +64,6 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
 		{Name: "subscriptions", Recover: b.subscriptions.TakeOver,
 			Leases: &replication.Leases{Snapshot: b.subscriptions.Snapshot, Apply: b.subscriptions.Apply, Durable: true}},
-		{Name: "rewinds", Save: b.positions.LossTable().Save,
-			Leases: &replication.Leases{Snapshot: b.positions.SnapshotLosses, Apply: b.positions.FollowLosses, OwnFile: true, BeforeLog: true}},
-		b.restoreFeature(cfg),
 		{Name: "archive", Recover: b.archive.Lead, Save: b.archive.Save,
 			State: &replication.State{InUse: b.archive.InUse, Serve: b.archive.Serve, Follow: b.archive.Follow, FollowConfig: b.followArchiveTimes,
 				LacksData: b.archive.AwaitsObjects, CheckInSync: b.archive.CheckInSync}},
@@ -146,23 +141,6 @@ func (b *Broker) orderedPopFeature() replication.Feature {
 		f.Service = replication.Service{Master: b.pops.RunOrdered, Acting: b.pops.RunOrdered, Local: true}
 	}
 	return f
-}
-
-// restoreFeature replicates an elected master's rewinds after a restore, which the feature "rewinds" saves.
-func (b *Broker) restoreFeature(cfg *Config) replication.Feature {
-	// A restored slave gets the lost messages, or their rewinds, from its master.
-	forgetRestore := sync.OnceFunc(func() { layout.ForgetRestore(b.deps.FS, cfg.StorePathRootDir) })
-	follow := func(snapshot []byte, shiftMs int64) error {
-		if b.replication.AcceptsWrites() { // a static master gets the leases of its acting master
-			return nil
-		}
-		forgetRestore()
-		return b.positions.FollowRestores(snapshot, shiftMs)
-	}
-	return replication.Feature{
-		Name:   "restores",
-		Leases: &replication.Leases{Snapshot: b.positions.SnapshotRestores, Apply: follow, Version: b.positions.RestoresVersion, OwnFile: true},
-	}
 }
 
 // transactionFeature has its progress in the consumer offsets.

@@ -19,7 +19,6 @@ import (
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/store/metadata"
 )
 
 // storedOffset is the response header of QUERY_CONSUMER_OFFSET. As in Java, it is empty if the group has no offset.
@@ -123,12 +122,14 @@ func (b *Broker) updateConsumerOffset(_ context.Context, c *remoting.Call, req *
 	return resp, nil
 }
 
-// commitUnlessStale commits an offset that predates no reset, rewind or loss of messages.
+// commitUnlessStale commits an offset that predates no reset or rewind.
 func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsumerOffsetHeader) error {
 	group, topic, queueID := req.ConsumerGroup, req.Topic, req.QueueID
-	seen, offReader := c.Note.(metadata.Seen)
-	if !offReader {
-		seen = b.offsets.See(group, topic, queueID)
+	seen := b.offsets.See(group, topic, queueID)
+	if limit, pending := b.offsets.PendingBackward(group, topic, queueID); pending && b.reportsCommitResult(c, req) {
+		if _, pulled := b.offsets.QueryPull(group, topic, queueID); !pulled { // only a tool sets this group's offsets, so no pull would end the reset
+			b.offsets.FinishBackward(group, topic, queueID, limit)
+		}
 	}
 	_, fromSlave := c.Request().Field(protocol.ExtPassedOn)
 	if fromSlave && b.positions.RecentlyMoved(group, topic, queueID) || // it may predate the move
@@ -136,28 +137,10 @@ func (b *Broker) commitUnlessStale(c *remoting.Call, req *protocol.UpdateConsume
 		return b.ignoreCommit(c, req)
 	}
 	offset := b.committable(topic, req.CommitOffset)
-	fromConsumer := func() bool {
-		_, relayed := c.Request().Field(clientrelay.RelayedForField)
-		return fromSlave || relayed || c.Request().IsOneway() || b.isGroupMember(c, group)
-	}
-	if b.positions.LimitsCommits(group, topic, queueID, fromConsumer) {
-		if c.Inline() {
-			c.Note = seen
-			return remoting.OffReader
-		}
-		if limit, limited := b.positions.CommitLimit(group, topic, queueID); limited && offset > limit {
-			if err := b.ignoreCommit(c, req); err != nil {
-				return err
-			}
-			offset = limit // the consumer has processed the messages that were not lost
-		}
-	}
-	// after LimitsCommits, which a concurrent first pull ends
-	if b.positions.PredatesLoss(c.PeerID(), req, offset, func() bool { return !fromSlave && fromConsumer() }) {
-		return b.ignoreCommit(c, req)
-	}
+	_, relayed := c.Request().Field(clientrelay.RelayedForField)
+	fromConsumer := fromSlave || relayed || c.Request().IsOneway() || b.isGroupMember(c, group)
 	// A consumer also commits before its heartbeat, and after it has unregistered.
-	b.accounting.BeforeCommit(c, pop.Queue{Topic: topic, Group: group, QueueID: queueID}, offset, fromConsumer())
+	b.accounting.BeforeCommit(c, pop.Queue{Topic: topic, Group: group, QueueID: queueID}, offset, fromConsumer)
 	b.offsets.CommitSince(seen, group, topic, queueID, offset)
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/base/vfs"
-	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
+	"rocketd/store"
 )
 
 // newResetPair returns a pair whose group G has just been moved from offset 3 to 0, and the consumer's connection.
@@ -59,6 +59,16 @@ func TestAStaleCommitDoesNotUndoAMove(t *testing.T) {
 	}
 }
 
+func TestAPushConsumersProgressEndsAMove(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		_, w := newResetPair(t)
+		for offset := range int64(2) {
+			w.call(protocol.PullMessage, pullFields("T", offset, "maxMsgNums=1 sysFlag=5 commitOffset="+decimal(offset)), "")
+		}
+		require.Equal(t, "3", w.commitAndQuery("3"), "it may have pulled on from a slave")
+	})
+}
+
 func TestASeekOverridesAMove(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		_, w := newResetPair(t)
@@ -93,7 +103,7 @@ func TestAnOffsetFromBeforeALossIsNotCommitted(t *testing.T) {
 	for _, event := range []string{"slave reads", "restart"} {
 		t.Run(event, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
-				p := newSyncPair(t, func(c *Config) { c.SlaveReadEnable = event == "slave reads" })
+				p := newSyncPair(t, func(c *Config) { c.SlaveReadEnable, c.FlushDiskType = event == "slave reads", store.AsyncFlush })
 				w := dial(t, p.master, "10911")
 				require.Empty(t, w.movedTo(0))
 				require.Equal(t, "1", w.commitAndQuery("1"))
@@ -104,43 +114,19 @@ func TestAnOffsetFromBeforeALossIsNotCommitted(t *testing.T) {
 					require.NoError(t, p.master.stop())
 					p.master = p.run(p.masterDisk, func(*Config) {})
 				}
-				require.Equal(t, "3", dial(t, p.master, "10911").commitAndQuery("5"))
+				require.Equal(t, "1", dial(t, p.master, "10911").commitAndQuery("5"))
 
 				time.Sleep(3 * time.Minute)
 				w = dial(t, p.master, "10911")
-				require.Equal(t, "3", w.commitAndQuery("5"))
+				require.Equal(t, "1", w.commitAndQuery("5"))
 				resp := w.call(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=5 bname="+p.master.cfg.Load().BrokerName, "")
 				require.Equal(t, protocol.SystemError, resp.Code, "the Java mqadmin must not report success")
-				require.Equal(t, "6", w.commitAndQuery("6 rocketdReplaceReset=true"))
 				require.Equal(t, "3", w.commitAndQuery("3"))
 				require.Empty(t, w.movedTo(3))
 				require.Equal(t, "5", w.commitAndQuery("5"))
 			})
 		})
 	}
-}
-
-// A rebalance has moved the queue, and its former owner commits an offset from before the loss without another pull.
-func TestAFormerOwnerCommitsNoOffsetFromBeforeALoss(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, nil)
-		p.mustCall(protocol.PullMessage, pullFields("T", 0, ""), "")
-		time.Sleep(15 * time.Second)
-		p.losePower(p.masterDisk)
-		p.send("T", 4)
-		owner, former := dial(t, p.master, "10911"), dial(t, p.master, "10911")
-		owner.call(protocol.PullMessage, pullFields("T", 0, "maxMsgNums=2"), "")
-		require.Equal(t, "2", owner.commitAndQuery("2"))
-		require.Equal(t, "2", former.commitAndQuery("5"))
-
-		owner.call(protocol.PullMessage, pullFields("T", 2, "maxMsgNums=32"), "")
-		require.Equal(t, "2", former.commitAndQuery("5 "+clientrelay.RelayedForField+"=10.0.0.9:1"), "the new owner has only prefetched the messages")
-		require.Equal(t, "3", owner.commitAndQuery("3 "+clientrelay.RelayedForField+"=10.0.0.8:1"))
-		require.Equal(t, "4", former.commitAndQuery("4"), "a tool may set an offset that the group has pulled")
-
-		time.Sleep(3 * time.Minute)
-		require.Equal(t, "5", dial(t, p.master, "10911").commitAndQuery("5 "+clientrelay.RelayedForField+"=10.0.0.9:1"))
-	})
 }
 
 func TestOffsetsAreSavedAtShutdownOnASlowDisk(t *testing.T) {

@@ -26,7 +26,7 @@ func (w *testConn) liteSeek(offset int64) string {
 	return w.litePull(offset)
 }
 
-func TestARewindDoesNotOverrideASeek(t *testing.T) {
+func TestTheResetAfterALossDoesNotOverrideASeek(t *testing.T) {
 	pullAfterQuery := func(w *testConn, offset int64) string {
 		w.call(protocol.GetMaxOffset, "topic=T queueId=0", "")
 		return w.movedTo(offset)
@@ -52,10 +52,9 @@ func TestARewindDoesNotOverrideASeek(t *testing.T) {
 						b, disk = p.slave, p.slaveDisk
 					}
 					require.NoError(t, b.offsets.Save())
-					p.change = syncFlushing
+					p.change = asyncFlushing
 					p.losePower(disk)
 					p.send("T", 3)
-					require.True(t, p.master.positions.MayReadDisk("G", "T", 0), "the table of losses applies to the group")
 					w := dial(t, p.master, "10911")
 					require.Equal(t, c.want, c.pull(w, c.offset))
 					if c.want == "" {

@@ -126,7 +126,7 @@ func TestAnAdminsCommitAppliesOrFailsWhileAResetIsPending(t *testing.T) {
 	b.offsets.Commit("S", "T", 0, 2)
 	for cause, begin := range map[string]func(){
 		"reset": func() { b.offsets.AssignReset("G", "T", 0, 1) },
-		"crash": func() { b.offsets.SendBack(func(string, int32) int64 { return 1 }) },
+		"loss":  func() { b.offsets.ResetBack("G", "T", 0, 1) },
 	} {
 		for code, fields := range map[int32]string{
 			protocol.UpdateConsumerOffset: commit + "rocketdReplaceReset=true",

@@ -104,9 +104,6 @@ func (b *Broker) isCaughtUp(h *protocol.PullHeader) bool {
 	if h.SysFlag&protocol.PullFlagSuspend == 0 || h.SysFlag&protocol.PullFlagSubscription != 0 && !filter.IsTag(h.ExpressionType) {
 		return false
 	}
-	if b.positions.MayReadDisk(h.ConsumerGroup, queueName(h.Topic, h.LiteTopic), h.QueueID) {
-		return false // the group's start offset may need a disk lookup
-	}
 	group, ok := b.groups.Get(h.ConsumerGroup)
 	if !ok {
 		return false
@@ -146,9 +143,6 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		lite := *h
 		lite.Topic, h = name, &lite
 	}
-	if b.positions.AwaitsMaster(h) {
-		return nil, protocol.Errorf(protocol.SystemBusy, "the master has lost messages and must check this group's offset before a slave serves it")
-	}
 	client := b.positions.Broadcaster(c.PeerID(), h)
 	result := &protocol.PullResult{TopicSysFlag: &topic.TopicSysFlag, GroupSysFlag: &group.GroupSysFlag}
 	if b.static.Queues(h.Topic, h.Logical) != nil {
@@ -187,7 +181,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	b.recordBroadcastPull(c, client, h, code, batch)
 	if code == protocol.Success {
 		result.SuggestWhichBrokerID = b.suggestedBrokerID(cfg, group, batch.LastPhyOffset)
-		if result.SuggestWhichBrokerID != 0 && b.offsets.PredatesMove(h.ConsumerGroup, h.Topic, h.QueueID, batch.NextOffset+1) {
+		if result.SuggestWhichBrokerID != 0 && b.positions.IsMoving(h, batch.NextOffset) {
 			result.SuggestWhichBrokerID = 0 // the master would take the group's progress on a slave for stale commits
 		}
 		countPulled(b, request, batch.Batch)
@@ -291,8 +285,8 @@ func pullCode(status store.GetStatus, offset int64) int32 {
 	return protocol.PullOffsetMoved
 }
 
-// redirectOffset returns the response code that moves the client to another offset, or Success: after a reset or a loss
-// of messages, or when a broadcasting client has switched between Proxy and Broker.
+// redirectOffset returns the response code that moves the client to another offset, or Success: after a reset, or when
+// a broadcasting client has switched between Proxy and Broker.
 func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client clients.Broadcaster, result *protocol.PullResult) int32 {
 	offset, code := b.positions.TakeReset(c.PeerID(), h)
 	if code != protocol.Success {
@@ -312,7 +306,7 @@ func (b *Broker) redirectOffset(c *remoting.Call, h *protocol.PullHeader, client
 // commitWithPull commits the consumer offset in a pull request, on its first attempt.
 func (b *Broker) commitWithPull(h *protocol.PullHeader, p pullAttempt) {
 	if p.first && h.SysFlag&protocol.PullFlagCommitOffset != 0 {
-		b.offsets.CommitSince(p.seen, h.ConsumerGroup, h.Topic, h.QueueID, b.committable(h.Topic, h.CommitOffset))
+		b.offsets.CommitWithPull(p.seen, h.ConsumerGroup, h.Topic, h.QueueID, b.committable(h.Topic, h.CommitOffset))
 		b.lite.Arrive(h.Topic)
 	}
 }
@@ -450,7 +444,7 @@ var subscribeAll = protocol.SubscriptionData{SubString: protocol.SubscribeAll, E
 
 func (b *Broker) heartbeatSubscription(c *remoting.Call, cfg *Config, h *protocol.PullHeader, group *protocol.GroupConfig) (*protocol.SubscriptionData, error) {
 	members, ok := b.clients.Consumers.Group(h.ConsumerGroup)
-	if !ok && !b.servesBeforeHeartbeat(c, h, group) || b.positions.AwaitsHeartbeat(c.PeerID(), members, h) {
+	if !ok && !b.servesBeforeHeartbeat(c, h, group) {
 		return nil, failure.NoHeartbeat.Errorf(protocol.SubscriptionNotExist, "the consumer's group info not exist%s", faq)
 	}
 	if ok && !group.ConsumeBroadcastEnable && members.MessageModel() == protocol.Broadcasting {

@@ -116,7 +116,7 @@ func TestConsumersReadMessagesThatReuseLostOffsets(t *testing.T) {
 		for _, sent := range []int{2, 5} {
 			t.Run(fmt.Sprint(name, sent), func(t *testing.T) {
 				withVirtualTime(t, func(t *testing.T) {
-					p := newPair(t, nil)
+					p := newPair(t, asyncFlushing)
 					send := func(n int) {
 						for range n {
 							p.mustCall(protocol.SendMessage, sendFields("T", ""), "m")

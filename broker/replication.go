@@ -7,6 +7,7 @@ package broker
 import (
 	"net"
 	"strconv"
+	"sync"
 	"time"
 
 	"rocketd/broker/internal/groupcommit"
@@ -97,10 +98,11 @@ func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *in
 			b.lite.Arrive(a.Topic)
 		},
 		PauseClients:  b.pauseClients,
-		SaveRepairs:   b.saveRepairs,
+		SaveRepairs:   lossRecovery{b}.saveRepairs,
+		OnFollow:      sync.OnceFunc(lossRecovery{b}.followLosses),
 		SaveProgress:  b.saveProgress,
 		Register:      func() { b.registrar.TopicsChanged() },
-		RepairOffsets: b.repairOffsets,
+		RepairOffsets: lossRecovery{b}.repairOffsets,
 		Settings: func() replication.Settings {
 			cfg := b.cfg.Load()
 			return replication.Settings{

@@ -144,30 +144,13 @@ func TestARebuiltSlaveContinuesTheOffsetsOfEmptyQueues(t *testing.T) {
 	}
 }
 
-func TestAGroupWithoutASavedOffsetIsRewoundAfterALossAndAnotherRestart(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, nil)
-		earlier := p.masterDisk.Clone()
-		p.send("T", 1)
-		require.Len(t, bodiesOf(t, p.mustCall(protocol.PullMessage, pullFields("T", 0, ""), "").Body), 4)
-		p.losePower(earlier)
-		_, firstNew, _ := p.master.store.QueueRange("T", 0)
-		p.send("T", 5)
-		require.NoError(t, p.master.stop())
-		p.master = p.run(p.masterDisk, func(*Config) {})
-		resp := dial(t, p.master, "10911").call(protocol.PullMessage, pullFields("T", 4, ""), "")
-		next, _ := resp.Field("nextBeginOffset")
-		require.Equal(t, []any{protocol.PullOffsetMoved, decimal(firstNew)}, []any{resp.Code, next})
-	})
-}
-
-func TestAMasterStoresNoMessageUntilItsRewindsAreSaved(t *testing.T) {
+func TestAMasterStoresNoMessageUntilItsResetsAreSaved(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := newSyncPair(t, nil)
 		require.NoError(t, p.master.stop())
 		require.NoError(t, p.slave.stop())
 		p.slaveDisk.SetFault(func(op vfs.Op) error {
-			if op.Changes() && strings.Contains(op.Name, "rewinds.json") {
+			if op.Changes() && strings.Contains(op.Name, "consumerOffset.json") {
 				return syscall.EIO
 			}
 			return nil
@@ -180,11 +163,12 @@ func TestAMasterStoresNoMessageUntilItsRewindsAreSaved(t *testing.T) {
 	})
 }
 
-func TestUnsavedRewindsSurviveARestart(t *testing.T) {
+func TestUnsavedResetsSurviveARestart(t *testing.T) {
 	for _, event := range []string{"power loss", "promotion"} {
 		t.Run(event, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
-				p := newSyncPair(t, nil)
+				p := newSyncPair(t, asyncFlushing)
+				p.mustCall(protocol.PullMessage, pullFields("T", 0, ""), "")
 				time.Sleep(15 * time.Second)
 				disk := p.slaveDisk
 				if event == "power loss" {
@@ -193,7 +177,7 @@ func TestUnsavedRewindsSurviveARestart(t *testing.T) {
 				require.NoError(t, p.master.stop())
 				require.NoError(t, p.slave.stop())
 				disk.SetFault(func(op vfs.Op) error {
-					if op.Changes() && strings.Contains(op.Name, "rewinds.json") {
+					if op.Changes() && strings.Contains(op.Name, "consumerOffset.json") {
 						return syscall.EIO
 					}
 					return nil
@@ -259,26 +243,6 @@ func TestASlaveWithoutTheTombstoneResetsTheOffsetsOfARecreatedQueue(t *testing.T
 		time.Sleep(time.Minute)
 		p.losePower(p.slaveDisk)
 		require.Equal(t, map[int32]int64{0: 0}, p.master.offsets.QueryAll("G", "T"))
-	})
-}
-
-func TestASlaveDoesNotServeAGroupThatItsMasterHasYetToRewind(t *testing.T) {
-	withVirtualTime(t, func(t *testing.T) {
-		p := newSyncPair(t, func(c *Config) { c.InSyncReplicas, c.SlaveReadEnable = 1, true })
-		time.Sleep(time.Second)
-		require.NoError(t, p.slave.stop())
-		p.master.positions.MessagesLost(p.master.store.Marks().Appended, true) // the consumer has seen a fourth message
-		p.send("T", 3)
-		p.rejected.Store(protocol.ExchangeBrokerHAInfo) // the messages overtake the metadata
-		p.runSlave()
-		testkit.Eventually(t, func() bool { _, end, _ := p.slave.store.QueueRange("T", 0); return end == 6 }, "the slave has the messages")
-		pull := func(offset string) int32 {
-			resp, err := p.slave.Handle(t.Context(), &fakePeer{id: 1}, remotingtest.Request(protocol.PullMessage,
-				"consumerGroup=G topic=T queueId=0 maxMsgNums=1 sysFlag=4 queueOffset="+offset, ""))
-			require.NoError(t, err)
-			return resp.Code
-		}
-		require.Equal(t, []int32{protocol.SystemBusy, protocol.Success, protocol.Success}, []int32{pull("4"), pull("3"), pull("4")})
 	})
 }
 

@@ -7,6 +7,7 @@
 // the offsets to the group's members (220), which commit them.
 // Outcomes: Success with the new offsets; TopicNotExist, SubscriptionGroupNotExist; SystemError for an offset outside
 // the queue and, in 4.x mode, for a group without offsets or with clients that are too old; ConsumerNotOnline.
+// Deviation: LEDGER.md, reset-without-force.
 
 package broker
 
@@ -51,6 +52,8 @@ func (a *offsetAdmin) resetOnBroker(c *remoting.Call, h *protocol.ResetOffsetHea
 	}
 	if isLite, err := a.lite.ResetOffsets(h, offsets); err != nil {
 		return nil, err
+	} else if !isLite && h.MovesOnlyBack() {
+		a.resetBack(c, h, offsets)
 	} else if !isLite {
 		a.accounting.BeforeReset(c, h.Group, h.Topic, offsets)
 		a.accounting.Diagnosis.SaveDiscards() // before the offsets, so that no crash leaves a skip without its record
@@ -66,6 +69,22 @@ func (a *offsetAdmin) resetOnBroker(c *remoting.Call, h *protocol.ResetOffsetHea
 		a.parked.Recheck(longpoll.Key{Topic: h.Topic, QueueID: queueID}, math.MaxInt64)
 	}
 	return table, err
+}
+
+// resetBack moves only the consumers that are past the offsets. It then lowers the offsets to those that the group has committed.
+func (a *offsetAdmin) resetBack(c *remoting.Call, h *protocol.ResetOffsetHeader, offsets map[int32]int64) {
+	committed := a.offsets.QueryAll(h.Group, h.Topic)
+	for queueID, offset := range offsets {
+		if committed[queueID] > offset {
+			a.accounting.BeforeReset(c, h.Group, h.Topic, map[int32]int64{queueID: offset})
+		}
+	}
+	a.positions.ResetBack(h.Group, h.Topic, offsets)
+	for queueID, offset := range offsets {
+		if at, ok := committed[queueID]; ok && at >= 0 && !a.positions.IsBroadcasting(h.Group) {
+			offsets[queueID] = min(offset, at)
+		}
+	}
 }
 
 // resetTargets returns the new offset of each queue that the request covers.

@@ -24,9 +24,9 @@ func TestAResetByTimeRecoversTheMessagesAtReusedOffsets(t *testing.T) {
 		c.disk = backup
 		c.restart()
 		send("skipped")
-		c.a.offsets.Commit("G", "T", 0, 2) // by a consumer that was not rewound
+		c.a.offsets.Commit("G", "T", 0, 2) // by a consumer that was not reset
 
-		c.succeeds("resetOffsetByTime --strict -g G -t T -s " + failure.Format("2006-01-02#15:04:05") + ":000")
+		c.succeeds("resetOffsetByTime --strict -f false -g G -t T -s " + failure.Format("2006-01-02#15:04:05") + ":000")
 		moved := c.call(remotingtest.Request(protocol.PullMessage, pullFields("T", 2, ""), ""))
 		require.Equal(t, protocol.PullOffsetMoved, moved.Code)
 		pulled := c.must(protocol.PullMessage, pullFields("T", number(t, moved, "nextBeginOffset"), ""), "")

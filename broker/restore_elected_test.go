@@ -3,8 +3,6 @@
 package broker
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -14,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/broker/internal/replication"
-	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
@@ -62,11 +59,15 @@ func (g *syncGroup) broadcastPull(m *liveMember, clientID string, offset int64) 
 	return c.call(protocol.PullMessage, pullFields("T", offset, ""), "")
 }
 
-func TestTheRewindsOfARestoreOutlastAFailover(t *testing.T) {
+func TestTheResetsOfARestoreOutlastAFailover(t *testing.T) {
 	for _, mode := range []string{"elected", "controller", "dledger"} {
 		t.Run(mode, func(t *testing.T) {
 			withVirtualTime(t, func(t *testing.T) {
 				g := newSyncGroup(t, mode)
+				before := g.master("<old>")
+				for _, client := range []string{"current", "late"} {
+					g.broadcastPull(before, client, 0)
+				}
 				g.restore()
 				first := g.members[0]
 				firstNew := number(t, g.staleClient(first, nil).call(protocol.GetMaxOffset, "topic=T queueId=0", ""), "offset")
@@ -74,7 +75,6 @@ func TestTheRewindsOfARestoreOutlastAFailover(t *testing.T) {
 					require.Equal(t, first, g.master("<new>"))
 				}
 				require.Equal(t, protocol.Success, g.broadcastPull(first, "current", firstNew).Code)
-				requireLeasesAreSentOnce(t, g.staleClient(first, nil))
 				time.Sleep(2 * replication.SyncInterval)
 
 				first.stop()
@@ -88,20 +88,7 @@ func TestTheRewindsOfARestoreOutlastAFailover(t *testing.T) {
 	}
 }
 
-func requireLeasesAreSentOnce(t *testing.T, c *staleClient) {
-	fetch := func(version string) fastjson.Raw {
-		var body struct {
-			Leases map[string]fastjson.Raw `json:"leases"`
-		}
-		require.NoError(t, fastjson.Unmarshal(c.call(protocol.GetAllDelayOffset, "leases=true leasesVersion.restores="+version, "").Body, &body))
-		return body.Leases["restores"]
-	}
-	table := fetch("outdated")
-	require.Contains(t, string(table), "G@current")
-	require.Empty(t, fetch(fmt.Sprintf("%x", sha256.Sum256(table))))
-}
-
-func TestARestoredMasterThatCannotSaveItsRewindsAcceptsNoMessage(t *testing.T) {
+func TestARestoredMasterThatCannotSaveItsResetsAcceptsNoMessage(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		g, disk := newMachines(t), vfs.NewMem()
 		first := g.members[0]
@@ -109,7 +96,7 @@ func TestARestoredMasterThatCannotSaveItsRewindsAcceptsNoMessage(t *testing.T) {
 		require.NoError(t, layout.BeginRestore(disk, first.dir))
 		require.NoError(t, layout.FinishRestore(disk, first.dir))
 		disk.SetFault(func(op vfs.Op) error {
-			if op.Changes() && strings.Contains(op.Name, "rewinds.json") {
+			if op.Changes() && strings.Contains(op.Name, "consumerOffset.json") && first.logs.contains("a new epoch has begun") {
 				return syscall.EIO
 			}
 			return nil
@@ -117,7 +104,7 @@ func TestARestoredMasterThatCannotSaveItsRewindsAcceptsNoMessage(t *testing.T) {
 		for _, m := range g.members {
 			g.start(m)
 		}
-		testkit.Eventually(t, func() bool { return first.logs.contains(replication.ErrRestoreUnsaved.Error()) }, "it logs the error")
+		testkit.Eventually(t, func() bool { return first.logs.contains(replication.ErrResetsUnsaved.Error()) }, "it logs the error")
 		time.Sleep(20 * time.Second)
 		for _, m := range g.members {
 			require.Error(t, g.send(m, "<early>"))

@@ -11,7 +11,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
@@ -24,7 +23,6 @@ import (
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
-	"rocketd/store/layout"
 	"rocketd/store/metadata"
 )
 
@@ -68,7 +66,7 @@ func (b *Broker) newTables(cfg *Config, bloom filter.Bloom) {
 	b.filters = metadata.NewFilters(file("consumerFilter.json"), filterKit(bloom))
 	b.subscriptions = b.newSubscriptions()
 	b.clients = b.newClients()
-	b.positions = b.newPositions(file("broadcastClients.json"), file("rewinds.json"))
+	b.positions = b.newPositions(file("broadcastClients.json"))
 	b.levels.offsets = metadata.NewDelays(file(delaysFile))
 	b.modes = metadata.NewRequestModes(file(replication.ModesFile))
 	b.auth = b.newAuth(cfg, auth.NewAccounts(file(replication.AccountsFile)))
@@ -97,7 +95,6 @@ func (b *Broker) listTables(cfg *Config) []jsonTable {
 		{name: "leases", load: func() error { return b.replication.LoadLeases(leases) }, save: b.replication.SaveLeases, saveInterval: interval},
 		{name: "filters", load: b.filters.Load, save: b.filters.Save, saveInterval: filtersSaveInterval},
 		{name: "broadcast clients", load: b.positions.ClientsTable().Load, save: b.positions.ClientsTable().Save, saveInterval: interval},
-		{name: "rewinds", load: b.positions.LossTable().Load, save: b.positions.LossTable().Save, saveInterval: interval},
 		{name: "discards", load: loadDiscards, save: saveDiscards, saveInterval: interval},
 		{name: "manifest", load: manifest.Load, save: manifest.Update, saveInterval: interval},
 	}
@@ -113,14 +110,6 @@ func (b *Broker) loadTables(ctx context.Context) error {
 		if err := t.load(); err != nil {
 			return err
 		}
-	}
-	if b.replication.MayFollowMaster() || b.store.UsedByJava() {
-		b.positions.ForgetLosses(!b.replication.AcceptsWrites() && !b.store.UsedByJava())
-	}
-	if b.replication.ReplicaID() == 0 || b.store.UsedByJava() {
-		b.positions.ForgetRestores()
-	} else if b.replication.AcceptsWrites() {
-		b.positions.TakeOverRestores()
 	}
 	b.copyOffsetsForDowngrade()
 	b.onLightQueuesDeleted(b.store.ReplayedLightDeletions())
@@ -152,69 +141,6 @@ func (b *Broker) tableText(_ context.Context, c *remoting.Call, _ *protocol.Empt
 	return nil, nil
 }
 
-// repairOffsets lowers consumer offsets and delay level offsets that are beyond the end of their queues. That happens
-// when the tail of the commit log was lost, files were deleted, the store was restored, or a promoted slave lacks messages
-// that were consumed on the master. New messages reuse the missing offsets and would otherwise be skipped, so the result is saved
-// before any send. A failure to save it is logged and returned.
-func (b *Broker) repairOffsets() error {
-	writable := b.replication.AcceptsWrites()
-	promoted := writable && b.offsets.EndFollowing()
-	root := b.cfg.Load().StorePathRootDir
-	restored := writable && layout.IsRestored(b.deps.FS, root)
-	// With slave reads or an acting master, clients may hold offsets from a slave even if this store is empty.
-	if cfg := b.cfg.Load(); writable && !cfg.SlaveReadEnable && !cfg.EnableSlaveActingMaster {
-		b.positions.SetStoreEmpty(b.store.Marks().Appended == 0)
-	}
-	if promoted || restored || !b.store.Continued() {
-		ends := func(topic string, queueID int32) int64 {
-			_, end, _ := b.store.QueueRange(topic, queueID) // 0 if the queue does not exist
-			if topic == b.pops.ReviveTopic {
-				end-- // the revive service commits the last processed offset, not the next one
-			}
-			return end
-		}
-		lowered, example := b.offsets.Lower(ends)
-		// With slaveReadEnable, consumers may have read on from a slave that had the lost messages, so only the table of
-		// losses limits their commits.
-		if promoted || !b.cfg.Load().SlaveReadEnable {
-			b.offsets.SendBack(ends)
-		}
-		if failed := promoted || b.store.Crashed(); restored || (writable && failed) {
-			static := !b.replication.ConfirmsWrites()
-			b.positions.MessagesLost(b.store.Marks().Appended, static) // even with SYNC_FLUSH: a restored snapshot looks like a crash
-			if promoted || restored || !b.store.Killed() {
-				b.positions.NoteReuse(b.store.Marks().Appended)
-			}
-			if restored && !static {
-				b.positions.NoteRestore()
-			}
-			if static && failed {
-				b.reportPossibleLoss(promoted)
-			}
-		}
-		if lowered > 0 {
-			b.log.Warn().Int("offsets", lowered).Str("one", example).
-				Msg("queues have lost messages: consumer offsets beyond the end of their queue were reset to the end")
-		}
-		b.replication.Features().Repair()
-	}
-	b.levels.service.Open()
-	b.levels.service.CommitOffsets(b.store.Marks().Flushed)
-	err := b.saveRepairs()
-	if err != nil && restored && b.replication.ConfirmsWrites() {
-		return fmt.Errorf("%w: %w", replication.ErrRestoreUnsaved, err)
-	} else if err != nil {
-		b.log.Error().Err(err).Msg("failed to save the consumer offsets and delay offsets after correcting them to match the queues; retrying")
-	} else if restored {
-		layout.ForgetRestore(b.deps.FS, root)
-	}
-	return err
-}
-
-func (b *Broker) saveRepairs() error {
-	return errors.Join(b.positions.LossTable().Save(), b.offsets.Save(), b.replication.Features().Save())
-}
-
 // saveProgress persists consumer offsets, the features' state and pending tombstones after an admin request changed them.
 // Client commits can wait for the periodic save: losing them only causes redelivery.
 func (b *Broker) saveProgress() error {
@@ -242,11 +168,6 @@ func (b *Broker) checkMounted() error {
 func (b *Broker) flushBeforeProgress() error {
 	if err := b.checkMounted(); err != nil {
 		return err
-	}
-	if b.replication.RepairsUnsaved() { // once the offsets are saved, the next start no longer detects a promotion
-		if err := b.positions.LossTable().Save(); err != nil {
-			return err
-		}
 	}
 	if err := b.pops.Buffer().Save(); err != nil {
 		return err

@@ -95,7 +95,10 @@ var clientLedger = []Entry{
 	{"broadcast-offsets", "offsets", Deliberate, "With enableBroadcastOffsetStore, the Broker tracks at most 100,000 broadcasting clients, and none whose ID is longer than 255 bytes. Apache RocketMQ tracks every client that a request names.", "Requests must not be able to exhaust memory.", nil},
 	{"reply-packing", "relay", Deliberate, "A stored reply message keeps the compression flags of its body. Apache RocketMQ stores it without them.", "Consumers need the flags to decompress the body.", nil},
 	{"relay-form", "relay", Deliberate, "When the Broker relays a client's response, it uses its own header format (JSON or binary). Apache RocketMQ keeps the client's format.", "Receivers detect the format of each frame.", nil},
-	{"reset-repeated", "offsets", Deliberate, "After a reset or rewind, commits of the old offset are ignored. For two minutes, a pull that skips ahead on another connection is moved again, unless it follows a seek. Apache RocketMQ moves it once.", "The response can be lost, and the Go, Java 4.x and lite pull clients still commit their old offset after it. Either would undo the reset.", nil},
+	{"reset-repeated", "offsets", Deliberate,
+		"After a reset, commits of the old offset are ignored. For two minutes, a pull that skips ahead on another connection is moved again, " +
+			"unless it follows a seek. Apache RocketMQ moves it once.",
+		"The response can be lost, and the Go, Java 4.x and lite pull clients still commit their old offset after it. Either would undo the reset.", nil},
 	{"client-failures", "offsets", Deliberate,
 		"A QUERY_CONSUMER_OFFSET error other than QUERY_NOT_FOUND gives a Java 4.x client no offset, and a C++ or Go client -2, which it " +
 			"cannot commit. Java 4.x and Go pulls at -1 start at the group's offset. A Go client's failed GET_CONSUMER_LIST_BY_GROUP gets no " +
@@ -105,7 +108,13 @@ var clientLedger = []Entry{
 		"If retention has deleted the message, every client gets the error. Apache RocketMQ responds with the error.",
 		"That client takes any response for a success, and commits the offset of a message that was neither consumed nor stored for a retry.", nil},
 	{"sendback-lost", "offsets", Deliberate, "After a power loss or a promotion, CONSUMER_SEND_MSG_BACK fails if the message at its offset does not have its originMsgId. Apache RocketMQ retries whichever message is there.", "A message of any topic can reuse the offset of a lost one, and would reach the wrong consumer group.", nil},
-	{"offsets-beyond", "offsets", Deliberate, "After a crash or promotion, offsets past a queue's end are lowered. Consumers that hold one are rewound, unless they have just queried it or called the lite pull consumer's seek. Their commits are limited, and their pulls can be rejected, until then. In Apache RocketMQ they skip new messages.", "Every new message must reach its consumer group.", nil},
+	{"offsets-beyond", "offsets", Deliberate,
+		"After a loss of messages, offsets past a queue's end are lowered, and the known consumers that hold one are reset, unless they have just " +
+			"queried it or called the lite pull consumer's seek. Until then their commits of such offsets are ignored. In Apache RocketMQ they skip new messages.",
+		"Every new message must reach its consumer group.", nil},
+	{"reset-without-force", "offsets", Deliberate,
+		"A reset by time with isForce=false only moves consumers back, as in 4.x. Apache RocketMQ 5.x ignores that field when it resets on the Broker.",
+		"It would skip the backlog of a group that has not reached that time.", nil},
 	{"slave-queue-ends", "offsets", Deliberate, "A slave fetches the max offsets of the queues whose messages have all expired. In Apache RocketMQ, a slave that started with an empty store lacks these queues, and restarts them at offset 0 when it becomes master.", "Prevents a loss: consumers and the timer would skip the new messages below their old offsets.", nil},
 	{"offsets-held", "offsets", Deliberate, "Consumer offsets are saved only after the commit log has been flushed up to that moment. Apache RocketMQ saves them immediately, so a power loss can keep an offset but drop the messages that the consumer produced, or sent back for retry, before committing it.", "After such a power loss, the consumer receives its input message again.", nil},
 	{"tool-changes", "offsets", Deliberate,

@@ -19,7 +19,7 @@ var java4Ledger = []Entry{
 		"transactionCheckInterval defaults to 30 s, and to 60 s in 4.9, so an open transaction reaches transactionCheckMax in half the time.",
 		"Same as 5.1.1 and later.", nil},
 	{"java4-reset", "java4", Deliberate,
-		"The Broker resets offsets itself, and also moves them forward without force. 4.9 sends them to the connected consumers.",
+		"The Broker resets offsets itself. 4.9 sends them to the connected consumers.",
 		"Same as 5.2.0 and later. useServerSideResetOffset=false restores the behavior of 4.9.", nil},
 	{"java4-search-offset", "java4", Deliberate,
 		"A search by time returns the first message at or after that time, or the end of the queue. 4.9 returns the nearest message.",

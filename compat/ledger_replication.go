@@ -124,7 +124,9 @@ var replicationLedger = []Entry{
 		"The controller knows only broker ids, and would elect a replica that lacks acknowledged messages.", nil},
 	{"controller-mode-roles", "replication", Deliberate, "With enableControllerMode, slaveReadEnable, enableSlaveActingMaster and haMasterAddress have no effect. NOTIFY_BROKER_ROLE_CHANGED only makes the Broker query the controller. A slave that restarts while no controller is reachable returns to its last master. controllerAddr cannot be changed at run time.", "A slave may have messages that a failover removes, and only the controller can name a master.", nil},
 	{"ha-stale-metadata", "replication", Deliberate, "A slave that cannot replicate the master's metadata, or has stopped requesting it, is not reported as in sync. Apache RocketMQ considers only the commit log.", "A failover to that slave would lose topics, groups and offsets.", nil},
-	{"broadcast-new-queue", "offsets", Deliberate, "A broadcasting push consumer whose local offset belongs to a deleted topic, or to a store that was replaced by an empty one, is reset to offset 0. In Apache RocketMQ it continues at its old offset.", "It would skip the first messages of the new queue.", nil},
+	{"broadcast-new-queue", "offsets", Deliberate,
+		"A broadcasting push consumer whose local offset belongs to a deleted topic is reset to offset 0. In Apache RocketMQ it continues at its old offset.",
+		"It would skip the first messages of the new queue.", nil},
 	{"ha-progress", "replication", Deliberate, "A slave applies the master's progress (delivered delayed messages, resolved transactions, consumer offsets) only once it has flushed the commit log up to that point. Apache RocketMQ applies it immediately, so a lagging slave that takes over never delivers some delayed and committed messages.", "An acknowledged message must not be lost.", nil},
 	{"ha-acting", "replication", Deliberate,
 		"A slave does not act as master while its master is reachable. An acting master is readable regardless of slaveReadEnable, and also " +

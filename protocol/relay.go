@@ -19,6 +19,11 @@ type ResetOffsetHeader struct {
 	RPC
 }
 
+// MovesOnlyBack reports whether this is a reset by time without force. Java never sets isForce when it resets a single queue.
+func (h *ResetOffsetHeader) MovesOnlyBack() bool {
+	return !h.IsForce && h.TimestampMs >= 0 && (h.QueueID == nil || *h.QueueID < 0)
+}
+
 // ResetOffset is the response body of a reset, and the request body of RESET_CONSUMER_CLIENT_OFFSET.
 type ResetOffset struct {
 	OffsetTable map[MessageQueue]int64 `json:"offsetTable"`

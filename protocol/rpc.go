@@ -42,6 +42,7 @@ const (
 	ExtKnownMasterEpoch       = "knownMasterEpoch"
 	ExtKnownSyncStateSetEpoch = "knownSyncStateSetEpoch"
 	ExtSafeOffset             = "safeOffset"
+	ExtUncleanEpoch           = "uncleanEpoch"
 )
 
 // Empty is the header of commands that have none.

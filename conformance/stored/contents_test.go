@@ -57,7 +57,7 @@ var since020 = map[string][]content{
 	"states/restored": {
 		{"config/leases.json", matches(`"queue locks".*"owner"`)},
 		{"config/discards.json", matches(`"offset-reset"`)},
-		{"config/rewinds.json", matches(`"logEnds":\[\d+`)},
+		{"config/*.json", matches(`"logEnds":\[\d+|"cause":"possible-loss"`)},
 		{"config/topics.json", matches(`"drain.state":"sealed"`)},
 	},
 	"states/failed-fsync": {{"rocketd.mark", hasFailedSync}},
@@ -109,7 +109,7 @@ var since030 = map[string][]content{
 		{"2/archive.identity", matches(`(?s)"complete":true.*"masterArchives":true.*"slave":true`)},
 	},
 	"states/restore-markers": {{"1/rocketd.restored", matches(`^$`)}, {"2/rocketd.restoring", matches(`^$`)}},
-	"states/elected-restore": {{"2/config/rewinds.json", matches(`"elected":true`)}},
+	"states/elected-restore": {{"2/config/*.json", matches(`"elected":true|"backwardResets"`)}},
 	"states/stale-slave": {
 		{"1/config/slaves.json", matches(`"reportingSlaves":\[1`)},
 		{"2/config/slaves.json", matches(`"deletionOffsets":{`)},

@@ -52,7 +52,8 @@ func (w *testbed) requireRestored() {
 	require.EqualValues(t, 4, discards[i].Count)
 	require.Equal(t, []diagnostics.Place{{From: 5, End: 9}}, discards[i].Places)
 
-	p.requireRewind(15, "10") // the first message after the loss
+	p.requireReset("patient", 15, "9")
+	require.NoFileExists(t, filepath.Join(w.dir, "config", "rewinds.json"))
 	require.Equal(t, numbered(0, 20), p.bodies("Plain"))
 
 	require.ErrorContains(t, p.trySend("Plain", []byte("rejected")), "drain")

@@ -75,17 +75,19 @@ func (w *writer) writeUnfinished(p peer) {
 func (w *testbed) requireUnfinished() {
 	w.start(1)
 	p := w.at(1)
-	p.requireRewind(15, "3")
+	p.requireReset("reader", 15, "3")
 	require.Empty(w.t, p.bodies("Decided"))
 	decision := readJSON[[]string](w.t, w.dir, "decision.json")
 	p.call(protocol.EndTransaction, nil, append(decision, "commitOrRollback", fmt.Sprint(protocol.TransactionCommit), "fromTransactionCheck", "false")...)
 	w.awaitBodies(p, "Decided", "committed late")
 }
 
-// requireRewind checks where the Broker sends a consumer that pulls the topic Plain.
-func (p peer) requireRewind(from int64, to string) {
+// requireReset checks where the Broker sends a consumer that pulls the topic Plain.
+func (p peer) requireReset(group string, from int64, to string) {
 	p.t.Helper()
-	resp, err := p.client.Call(testkit.Context(p.t), p.addr, pullRequest("Plain", 0, from))
+	req := pullRequest("Plain", 0, from)
+	req.SetField("consumerGroup", group)
+	resp, err := p.client.Call(testkit.Context(p.t), p.addr, req)
 	require.NoError(p.t, err)
 	next, _ := resp.Field("nextBeginOffset")
 	require.Equal(p.t, to, next)

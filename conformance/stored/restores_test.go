@@ -39,7 +39,8 @@ func (w *testbed) requireCompleteRestore() {
 	w.start(1)
 	p := w.at(1)
 	p.sendAll("Plain", numbered(10, 20))
-	p.requireRewind(15, "10")
+	require.Contains(w.t, w.nodes[1].String(), `"cause":"possible-loss"`)
+	p.requireReset("patient", 15, "5")
 	require.Equal(w.t, numbered(0, 20), p.bodies("Plain"))
 	p.requirePatient("Plain")
 	require.NoFileExists(w.t, filepath.Join(w.store(w.dir, 1), "rocketd.restored"))
@@ -77,7 +78,7 @@ func (w *writer) writeElectedRestore(p peer) {
 
 	w.fillSecondEpoch(startAll())
 	for id := 1; id <= w.brokers; id++ {
-		w.awaitSaved(id, "config/rewinds.json", "elected")
+		w.awaitSaved(id, "config/consumerOffset.json", "backwardResets")
 	}
 	w.end((*target.Process).Stop)
 }

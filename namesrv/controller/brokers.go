@@ -166,6 +166,9 @@ func (s *Server) replicaInfo(_ context.Context, c *remoting.Call, h *protocol.Re
 	if g.Safe > 0 {
 		c.SetField(protocol.ExtSafeOffset, strconv.FormatInt(g.Safe, 10))
 	}
+	if g.UncleanEpoch > 0 {
+		c.SetField(protocol.ExtUncleanEpoch, strconv.Itoa(int(g.UncleanEpoch)))
+	}
 	return &info, c.SetJSONBody(g.syncStateSet())
 }
 

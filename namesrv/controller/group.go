@@ -28,6 +28,8 @@ type group struct {
 	SetEpoch     int32             `json:"syncStateSetEpoch"`
 	// Safe is a commit log offset that all in-sync replicas have had on disk. One that ends before it has lost messages.
 	Safe int64 `json:"safeOffset,omitempty"`
+	// UncleanEpoch is the latest master epoch whose master may have lacked acknowledged messages.
+	UncleanEpoch int32 `json:"uncleanEpoch,omitempty"`
 	// The group was rebuilt from incomplete information, so an unknown id below NextID may belong to a real replica.
 	Adopted bool `json:"adopted,omitempty"`
 	// The SyncStateSet is unknown, and only an operator can elect a master (recovery.go).
@@ -108,6 +110,9 @@ func (g *group) elect(id int64, live sessions) {
 	before := g.SyncStateSet
 	if g.setMaster(id); live[id].rocketd && slices.Contains(before, id) {
 		g.SyncStateSet = before
+	}
+	if id != 0 && g.MasterEpoch > 1 && !slices.Contains(before, id) {
+		g.UncleanEpoch = g.MasterEpoch
 	}
 }
 

@@ -71,13 +71,13 @@ func (g *group) recoverWith(id int64, live sessions, unclean bool, now time.Time
 	if !g.has(id) || !live[id].alive {
 		return protocol.Errorf(protocol.ControllerElectMasterFailed, "Failed to elect a new master: broker %d of %s is not alive", id, g.Name)
 	}
-	epoch := g.MasterEpoch
+	epoch, outdated := g.MasterEpoch, false
 	for _, other := range g.ids() {
 		end := g.Replicas[other].Reported
 		if s, found := live[other]; found {
 			end = s.position
 		}
-		if !unclean && (!end.Known || end.compare(live[id].position) > 0) {
+		if outdated = outdated || !end.Known || end.compare(live[id].position) > 0; outdated && !unclean {
 			return protocol.Errorf(protocol.ControllerElectMasterFailed, "Failed to elect a new master: broker %d of %s may have acknowledged messages "+
 				"that broker %d lacks. Elect broker %[1]d, or remove it with cleanBrokerMetadata to give them up", other, g.Name, id)
 		}
@@ -88,7 +88,9 @@ func (g *group) recoverWith(id int64, live sessions, unclean bool, now time.Time
 		g.Replicas[other] = r
 	}
 	g.Recovering, g.MasterEpoch, g.SetEpoch = false, epoch+adoptionGap, max(g.SetEpoch, setEpochAt(now))
-	g.setMaster(id)
+	if g.setMaster(id); outdated {
+		g.UncleanEpoch = g.MasterEpoch
+	}
 	return nil
 }
 

@@ -42,7 +42,7 @@ func IsRestored(fsys vfs.FS, root string) bool {
 	return restored
 }
 
-// ForgetRestore need not succeed or be durable: another start then rewinds consumers as after a crash.
+// ForgetRestore need not succeed or be durable: another start then reports the restore again.
 func ForgetRestore(fsys vfs.FS, root string) { _ = fsys.Remove(path.Join(root, restoredName)) }
 
 // CheckRestore returns ErrIncomplete if root has the marker.

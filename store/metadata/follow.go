@@ -38,6 +38,7 @@ type Committed struct {
 	moved   queueTable // see moves.go
 	popped  queueTable // the queue offset at which each consumer group started POP consumption
 	resets  queueTable // pending offset resets (resets.go)
+	back    queueTable // see backwardresets.go
 	version protocol.DataVersion
 	read    time.Time
 
@@ -64,7 +65,7 @@ func ReadCommitted(text []byte) (*Committed, error) {
 	remote.mergeLight()
 	return &Committed{
 		table: parseTable(remote.OffsetTable), pulled: parseTable(remote.PullTable), popped: parseTable(remote.PoppedTable),
-		resets: parseTable(remote.ResetTable), moved: parseTable(remote.MovedTable),
+		resets: parseTable(remote.ResetTable), back: parseTable(remote.BackTable), moved: parseTable(remote.MovedTable),
 		version: remote.DataVersion, read: wallClock.Now(), popsBefore: remote.PopsBefore,
 	}, nil
 }
@@ -203,6 +204,7 @@ func (o *Offsets) Follow(master *Committed) {
 		s.mu.Unlock()
 	}
 	o.followResets(master.resets)
+	o.followBackward(master.back)
 	o.followMoves(master, newest)
 	o.mu.Lock()
 	o.version = master.version // adopt the master's data version; Lead raises it on becoming acting master

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// moves.go: protects a reset or rewind from stale commits. After PULL_OFFSET_MOVED, Go and Java 4.x push consumers commit
+// moves.go: protects a reset from stale commits. After PULL_OFFSET_MOVED, Go and Java 4.x push consumers commit
 // their old offset for another 10 s, and a lite pull consumer does so until it gets a message. The table therefore keeps,
-// saves and replicates the old offset until the group has pulled up to it again, or commits one that is far from it.
+// saves and replicates the old offset until the group has pulled up to it again, or a push consumer has made progress.
 // Deviation: LEDGER.md, reset-repeated.
 
 package metadata
@@ -57,16 +57,6 @@ func (s *offsetShard) predatesMove(key offsetKey, queueID int32, offset int64) b
 	}
 	pulled, _ := s.pulled.get(key, queueID)
 	return offset > pulled
-}
-
-// maxBufferSpan is how far a Java or Go consumer pulls ahead of its commits by default, including one response.
-const maxBufferSpan = 2000 + 32
-
-// mayBeBuffered reports whether a commit may be for messages from before a move. A lite pull consumer keeps those, and
-// goes on to commit its old offset.
-func (s *offsetShard) mayBeBuffered(key offsetKey, queueID int32, offset int64) bool {
-	from := s.moved[key][queueID]
-	return offset < from && from-offset <= maxBufferSpan
 }
 
 // introducePulls copies the master's pull offsets where they are higher. After a promotion they show which groups may

@@ -8,7 +8,6 @@ package metadata
 import (
 	"bufio"
 	"cmp"
-	"fmt"
 	"hash/maphash"
 	"maps"
 	"slices"
@@ -76,10 +75,12 @@ type offsetShard struct {
 	pulled  *compactTable // pull offsets, which are ahead of the committed ones
 	start   queueTable    // start offsets for queues without a committed offset (startoffsets.go)
 	resets  queueTable    // pending resets, which consumers get with their next pull (resets.go)
-	rewinds *compactTable // pending rewinds: a consumer whose next pull is beyond this offset is moved back
+	rewinds *compactTable // pending rewinds in deleted topics; not saved
 	moved   queueTable    // the offsets that groups were moved back from (moves.go)
 	popped  queueTable    // the offset of a group's first POP in each queue; slaves need it (follow.go)
 	local   queueTable    // on a slave: offsets committed here and not yet sent to the master
+
+	backward *compactTable // pending resets that only move a consumer back (backwardresets.go)
 
 	unused map[offsetKey]int // for how many calls of ExpireUnused a key has been unused and without a commit
 }
@@ -102,6 +103,8 @@ func NewOffsets(f *jsontable.File) *Offsets {
 			moved:   queueTable{},
 			popped:  queueTable{},
 			local:   queueTable{},
+
+			backward: newCompactTable(&o.keys),
 		}
 	}
 	return o
@@ -113,6 +116,7 @@ type offsetsFile struct {
 	OffsetTable map[string]map[int32]int64 `json:"offsetTable"`
 	PullTable   map[string]map[int32]int64 `json:"pullOffsetTable"`
 	ResetTable  map[string]map[int32]int64 `json:"resets"`
+	BackTable   map[string]map[int32]int64 `json:"backwardResets"`
 	MovedTable  map[string]map[int32]int64 `json:"movedFrom"`
 	OwnTable    map[string]map[int32]int64 `json:"committedAtSlave"`
 	PoppedTable map[string]map[int32]int64 `json:"poppedFrom"`
@@ -129,7 +133,9 @@ func (o *Offsets) read(text []byte) error {
 	if err := fastjson.Unmarshal(text, &rest); err != nil {
 		return err
 	}
-	for _, known := range []string{"dataVersion", "offsetTable", "pullOffsetTable", "groupTopicMap", resetsMember, movedMember, localMember, poppedMember} {
+	for _, known := range []string{
+		"dataVersion", "offsetTable", "pullOffsetTable", "groupTopicMap", resetsMember, backwardMember, movedMember, localMember, poppedMember,
+	} {
 		delete(rest, known)
 	}
 	if o.inLightFile() {
@@ -152,6 +158,10 @@ func (o *Offsets) read(text []byte) error {
 		key := parseOffsetKey(name)
 		o.shard(key).resets[key] = queues
 		o.keys.Add(key.topic, key.group)
+		o.trackClientReset(key)
+	}
+	for key, queues := range parseTable(content.BackTable) {
+		o.shard(key).backward.load(key, queues)
 		o.trackClientReset(key)
 	}
 	for name, queues := range content.MovedTable {
@@ -187,7 +197,7 @@ func (o *Offsets) shard(key offsetKey) *offsetShard {
 
 // Commit sets a group's offset in a queue: the next offset that it will consume.
 func (o *Offsets) Commit(group, topic string, queueID int32, offset int64) {
-	o.commit(group, topic, queueID, offset, nil)
+	o.commit(group, topic, queueID, offset, nil, true)
 }
 
 // BeginPops is Commit for a group that pops from a queue for the first time.
@@ -215,10 +225,16 @@ func (o *Offsets) See(group, topic string, queueID int32) Seen {
 // CommitSince commits an offset for a request that may have been overtaken by later requests. If the stored offset has
 // changed since seen was read, it is not lowered. An offset that predates a move is ignored.
 func (o *Offsets) CommitSince(seen Seen, group, topic string, queueID int32, offset int64) {
-	o.commit(group, topic, queueID, offset, &seen)
+	o.commit(group, topic, queueID, offset, &seen, false)
 }
 
-func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen *Seen) {
+// CommitWithPull is CommitSince for the commit in a push consumer's pull. Such a consumer has discarded its buffer when it was
+// moved, so its progress ends the move.
+func (o *Offsets) CommitWithPull(seen Seen, group, topic string, queueID int32, offset int64) {
+	o.commit(group, topic, queueID, offset, &seen, true)
+}
+
+func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen *Seen, endsMove bool) {
 	key := offsetKey{topic: topic, group: group}
 	s := o.shard(key)
 	s.mu.Lock()
@@ -226,7 +242,13 @@ func (o *Offsets) commit(group, topic string, queueID int32, offset int64, seen 
 	if seen != nil && s.predatesMove(key, queueID, offset) {
 		return
 	}
-	if o.setLocked(s, key, queueID, offset, seen) && o.slaveMode.Load() {
+	if !o.setLocked(s, key, queueID, offset, seen) {
+		return
+	}
+	if endsMove {
+		o.endMove(s, key, queueID)
+	}
+	if o.slaveMode.Load() {
 		setIndexed(&o.keys, s.local, key, queueID, offset)
 	}
 }
@@ -240,9 +262,6 @@ func (o *Offsets) setLocked(s *offsetShard, key offsetKey, queueID int32, offset
 		return false
 	}
 	s.stored.set(key, queueID, offset)
-	if seen == nil || !s.mayBeBuffered(key, queueID, offset) {
-		o.endMove(s, key, queueID)
-	}
 	o.changed()
 	return true
 }
@@ -426,34 +445,6 @@ func (o *Offsets) collect(table func(*offsetShard) compactTable, pick func(offse
 	return names
 }
 
-// Lower sets offsets beyond the end of their queue to that end. It returns how many it changed, and one example for the
-// log.
-func (o *Offsets) Lower(end func(topic string, queueID int32) int64) (lowered int, example string) {
-	for i := range o.shards {
-		s := &o.shards[i]
-		s.mu.Lock()
-		for _, table := range []*compactTable{s.pulled, {plain: s.resets, keys: &o.keys}} {
-			for key, queues := range table.all {
-				for queueID, offset := range queues {
-					table.set(key, queueID, min(offset, end(key.topic, queueID)))
-				}
-			}
-		}
-		for key, queues := range s.stored.all {
-			for queueID, offset := range queues {
-				if queueEnd := end(key.topic, queueID); offset > queueEnd {
-					s.stored.set(key, queueID, queueEnd)
-					o.changed()
-					lowered++
-					example = fmt.Sprintf("%s in %s@%d from %d to %d", key.group, key.topic, queueID, offset, queueEnd)
-				}
-			}
-		}
-		s.mu.Unlock()
-	}
-	return lowered, example
-}
-
 // Print writes the table in its file format.
 func (o *Offsets) Print(w *bufio.Writer) error {
 	o.mu.Lock()
@@ -475,9 +466,12 @@ func (o *Offsets) Print(w *bufio.Writer) error {
 		movedMember:  func(s *offsetShard) queueTable { return s.moved },
 		poppedMember: func(s *offsetShard) queueTable { return s.popped },
 	} {
-		if o.has(of) {
+		if o.hasAny(func(s *offsetShard) compactTable { return compactTable{plain: of(s)} }) {
 			members = append(members, part(name, func(s *offsetShard) offsetSeq { return maps.All(of(s)) }))
 		}
+	}
+	if o.hasAny(backwardOf) {
+		members = append(members, part(backwardMember, func(s *offsetShard) offsetSeq { return s.backward.all }))
 	}
 	if o.slaveMode.Load() {
 		members = append(members, part(localMember, func(s *offsetShard) offsetSeq { return s.withStartOffsets(&compactTable{plain: s.local}) }))
@@ -485,12 +479,13 @@ func (o *Offsets) Print(w *bufio.Writer) error {
 	return jsontable.Print(w, version, o.unknown, o.appendPopsBefore(members)...)
 }
 
-// has reports whether the given table is non-empty in any shard.
-func (o *Offsets) has(table func(*offsetShard) queueTable) bool {
+// hasAny reports whether the given table is non-empty in any shard.
+func (o *Offsets) hasAny(table func(*offsetShard) compactTable) bool {
 	for i := range o.shards {
 		s := &o.shards[i]
 		s.mu.RLock()
-		n := len(table(s))
+		t := table(s)
+		n := t.len()
 		s.mu.RUnlock()
 		if n > 0 {
 			return true

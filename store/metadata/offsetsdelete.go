@@ -55,7 +55,7 @@ func (o *Offsets) dropLight(del func(*compactTable)) {
 		s := &o.shards[i]
 		s.mu.Lock()
 		before := s.stored.len()
-		for _, t := range [...]*compactTable{s.stored, s.pulled, s.rewinds} {
+		for _, t := range [...]*compactTable{s.stored, s.pulled, s.rewinds, s.backward} {
 			del(t)
 		}
 		if s.stored.len() != before {
@@ -75,7 +75,7 @@ func (o *Offsets) drop(key offsetKey) {
 
 func (o *Offsets) dropLocked(s *offsetShard, key offsetKey) {
 	o.startCount.Add(-int64(len(s.start[key])))
-	for _, t := range [...]*compactTable{s.stored, s.pulled, s.rewinds} {
+	for _, t := range [...]*compactTable{s.stored, s.pulled, s.rewinds, s.backward} {
 		t.delete(key)
 	}
 	for _, t := range [...]queueTable{s.start, s.resets, s.moved, s.popped, s.local} {
@@ -87,7 +87,7 @@ func (o *Offsets) dropLocked(s *offsetShard, key offsetKey) {
 
 // unindexIfEmpty removes a key from o.keys if no table has it. The caller holds the shard's lock.
 func (o *Offsets) unindexIfEmpty(s *offsetShard, key offsetKey) {
-	for _, t := range [...]queueTable{s.stored.plain, s.pulled.plain, s.rewinds.plain, s.start, s.resets, s.moved, s.popped, s.local} {
+	for _, t := range [...]queueTable{s.stored.plain, s.pulled.plain, s.rewinds.plain, s.backward.plain, s.start, s.resets, s.moved, s.popped, s.local} {
 		if _, ok := t[key]; ok {
 			return
 		}

@@ -32,7 +32,9 @@ func (o *Offsets) ReplayPop(group, topic string, queueID int32, offset int64) {
 	s := o.shard(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o.setLocked(s, key, queueID, offset, nil)
+	if o.setLocked(s, key, queueID, offset, nil) {
+		o.endMove(s, key, queueID)
+	}
 }
 
 // notePops is for a snapshot that a slave has only introduced. If the one that it last followed had no pops, recovery must

@@ -66,10 +66,11 @@ func lowerOffsets(dir store.RepairDir, s *store.Store) error {
 		}
 		return end
 	})
-	if lowered == 0 {
+	if len(lowered) == 0 {
 		return nil
 	}
-	dir.Say(store.Finding{File: offsets.Path, Offset: -1, Text: fmt.Sprintf("%d offsets lowered to the end of their queue, such as %s", lowered, example)})
+	text := fmt.Sprintf("%d offsets lowered to the end of their queue, such as %s", len(lowered), example)
+	dir.Say(store.Finding{File: offsets.Path, Offset: -1, Text: text})
 	return offsets.Save()
 }
 

@@ -7,6 +7,7 @@
 package metadata
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"strings"
@@ -23,6 +24,7 @@ func (o *Offsets) AssignReset(group, topic string, queueID int32, offset int64) 
 	defer s.mu.Unlock()
 	o.clearStartOffset(s, key, queueID)
 	setIndexed(&o.keys, s.resets, key, queueID, offset)
+	s.backward.take(key, queueID)
 	pulled, _ := s.pulled.get(key, queueID)
 	o.moveBack(s, key, queueID, pulled, offset) // now, so that it is saved and replicated with the reset
 	s.stored.set(key, queueID, offset)
@@ -37,6 +39,7 @@ func (o *Offsets) Redirect(reader, topic string, queueID int32, offset int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	setIndexed(&o.keys, s.resets, key, queueID, offset)
+	s.backward.take(key, queueID)
 	o.trackClientReset(key)
 	o.changed()
 }
@@ -62,19 +65,32 @@ func (o *Offsets) trackClientReset(reader offsetKey) {
 // RedirectsClients reports whether TakeReset may have a reset for a broadcast consumer.
 func (o *Offsets) RedirectsClients() bool { return o.hasClientResets.Load() }
 
-// SendBack rewinds, at its next pull, every consumer that is beyond the current end of its queue. Consumers pull ahead
-// of their commits, so they can be beyond the end even if the committed offset is not.
-func (o *Offsets) SendBack(end func(topic string, queueID int32) int64) {
+// Lower sets offsets beyond the end of their queue to that end. It returns the committed ones as they were, and one example
+// for the log.
+func (o *Offsets) Lower(end func(topic string, queueID int32) int64) (lowered []Offset, example string) {
 	for i := range o.shards {
 		s := &o.shards[i]
 		s.mu.Lock()
+		for _, table := range []*compactTable{s.pulled, s.backward, {plain: s.resets, keys: &o.keys}} {
+			for key, queues := range table.all {
+				for queueID, offset := range queues {
+					table.set(key, queueID, min(offset, end(key.topic, queueID)))
+				}
+			}
+		}
 		for key, queues := range s.stored.all {
-			for queueID := range queues {
-				s.rewinds.set(key, queueID, end(key.topic, queueID))
+			for queueID, offset := range queues {
+				if queueEnd := end(key.topic, queueID); offset > queueEnd {
+					s.stored.set(key, queueID, queueEnd)
+					o.changed()
+					lowered = append(lowered, Offset{Topic: key.topic, Group: key.group, QueueID: queueID, Offset: offset})
+					example = fmt.Sprintf("%s in %s@%d from %d to %d", key.group, key.topic, queueID, offset, queueEnd)
+				}
 			}
 		}
 		s.mu.Unlock()
 	}
+	return lowered, example
 }
 
 // followResets copies the master's pending resets. They take effect here only if this Broker becomes master.
@@ -106,10 +122,16 @@ func (o *Offsets) followResets(master queueTable) {
 
 // Outdated reports whether an offset comes from a consumer that has not yet received a pending reset or rewind.
 func (o *Offsets) Outdated(group, topic string, queueID int32, offset int64) bool {
-	_, reset := o.lookup(group, topic, queueID, resetsOf)
-	reset = reset && !o.slaveMode.Load()
-	limit, limited := o.lookup(group, topic, queueID, rewindsOf)
-	return reset || limited && offset > limit
+	key := offsetKey{topic: topic, group: group}
+	s := o.shard(key)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_, reset := s.resets[key][queueID]
+	if limit, pending := s.backward.get(key, queueID); pending && offset > limit {
+		reset = true
+	}
+	limit, limited := s.rewinds.get(key, queueID)
+	return (reset && !o.slaveMode.Load()) || (limited && offset > limit)
 }
 
 func resetsOf(s *offsetShard) compactTable { return compactTable{plain: s.resets} }
@@ -128,6 +150,9 @@ func (o *Offsets) TakeReset(group, topic string, queueID int32, offset int64) (t
 	var reset bool
 	if !o.slaveMode.Load() {
 		to, reset = take(s.resets, key, queueID)
+		if _, ok := s.backward.take(key, queueID); ok { // the group pops now
+			o.changed()
+		}
 	}
 	limit, limited := s.rewinds.take(key, queueID)
 	o.unindexIfEmpty(s, key)

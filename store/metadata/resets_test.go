@@ -39,7 +39,6 @@ func TestAResetIsPersisted(t *testing.T) {
 	require.True(t, offsets.RedirectsClients())
 	require.True(t, offsets.Outdated("g", "T", 0, 50))
 	offsets.Lower(func(string, int32) int64 { return 15 })
-	offsets.SendBack(func(string, int32) int64 { return 15 })
 	for reader, want := range map[string]int64{"g": 10, "g@client": 15} {
 		to, ok := offsets.TakeReset(reader, "T", 0, 50)
 		require.True(t, ok)
@@ -71,28 +70,28 @@ func TestASlaveKeepsTheResetsOfItsMaster(t *testing.T) {
 	require.False(t, ok, "resets from an earlier time as master are dropped")
 }
 
-func TestConsumersBeyondTheEndAreRewound(t *testing.T) {
-	for _, c := range []struct {
-		pulls, tool int64 // tool: the offset that an admin tool has set in the meantime
-		to          int64
-		moved       bool
-	}{
-		{pulls: 30, to: 10, moved: true},
-		{pulls: 20, to: 10},
-		{pulls: 10, to: 10},
-		{pulls: 30, tool: 25, to: 25, moved: true},
-		{pulls: 25, tool: 25, to: 25},
-	} {
-		offsets := newOffsets(t, vfs.NewMem())
-		offsets.Commit("g", "T", 0, 10)
-		offsets.SendBack(func(string, int32) int64 { return 20 })
+func TestABackwardResetIsSavedAndReplicated(t *testing.T) {
+	disk := vfs.NewMem()
+	master := newOffsets(t, disk)
+	master.Commit("g", "T", 0, 10)
+	master.CommitPull("g", "T", 0, 30)
+	master.ResetBack("g", "T", 0, 20)
+	master.ResetBack("g", "T", 0, 25)
+	require.Equal(t, map[int32]int64{0: 10}, master.QueryAll("g", "T"), "it never raises an offset")
+	require.NoError(t, master.Save())
+	snapshot, err := ReadCommitted([]byte(mustRead(t, disk, "consumerOffset.json")))
+	require.NoError(t, err)
+
+	slave := newOffsets(t, vfs.NewMem())
+	slave.BeginFollowing()
+	slave.Introduce(snapshot)
+	slave.Follow(snapshot)
+	require.False(t, slave.Outdated("g", "T", 0, 21), "only the master delivers resets")
+	slave.EndFollowing()
+	for _, offsets := range []*Offsets{newOffsets(t, disk), slave} {
 		require.True(t, offsets.Outdated("g", "T", 0, 21))
-		require.False(t, offsets.Outdated("g", "T", 0, 20), "an offset at the end is valid")
-		if c.tool > 0 {
-			offsets.Commit("g", "T", 0, c.tool)
-		}
-		to, moved := offsets.TakeReset("g", "T", 0, c.pulls)
-		require.Equal(t, []any{c.to, c.moved}, []any{to, moved}, "%+v", c)
-		require.False(t, offsets.Outdated("g", "T", 0, 21), "the rewind was delivered")
+		require.False(t, offsets.Outdated("g", "T", 0, 20))
+		offsets.FinishBackward("g", "T", 0, 20)
+		require.False(t, offsets.Outdated("g", "T", 0, 21))
 	}
 }

@@ -199,7 +199,7 @@ func (d Discards) explain(f *Finding) {
 		f.Remedy = i18n.T("Raise readQueueNums with updateTopic --keep -r.")
 	case diagnostics.CausePossibleLoss:
 		f.Level, f.What = Warning, i18n.T("may have lost acknowledged messages")
-		f.Remedy = i18n.T("Compare with the producers' logs, and resend what is missing. Let each group catch up, then reset it to before the failure.")
+		f.Remedy = i18n.T("Compare with the producers' logs, and resend what is missing. Reset groups that the Broker did not know with resetOffsetByTime -f false.")
 	default:
 		f.Level, f.What = Warning, i18n.T("{1} {1|message was|messages were} discarded: {2}", d.Count, d.Cause)
 		f.Remedy = i18n.T("The Broker's logs name the cause.")

@@ -80,7 +80,6 @@ var cases = map[string][2][]string{
 	"java4-slave-read":    {{slave}, {slave + "slaveReadEnable=false", slave + "slaveReadEnable=true", slave + "enableSlaveActingMaster=true", slave + controller}},
 
 	"java4-txn-interval":    {{"4.x transactions"}, {"4.x", "5.x transactions", "4.x transactions transactionCheckInterval=30000"}},
-	"java4-reset":           {{"4.x"}, {"5.x", "4.x useServerSideResetOffset=false"}},
 	"java4-slave-down":      {{syncMaster + "4.x inSyncReplicas=2"}, {"4.x", syncMaster + "4.x", syncMaster + "5.x"}},
 	"java4-search-offset":   {{"4.x", "4.x-backup"}, {"5.x", "5.x 4.x-backup"}},
 	"java4-ordered-retry":   {{"4.x"}, {"5.x"}},

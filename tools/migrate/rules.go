@@ -23,12 +23,6 @@ var java4Defaults = []rule{
 		effect: "Open transactions are checked every 30 s instead of every 60 s as in Apache RocketMQ 4.x, so they are discarded in half the time.",
 		action: "set transactionCheckInterval=60000.",
 	},
-	{
-		id:      "java4-reset",
-		applies: func(b *Broker) bool { return b.fromJava4() && !b.sets("useServerSideResetOffset") },
-		effect:  "resetOffsetByTime with -f false also moves offsets forward, which skips messages. Apache RocketMQ 4.x only moves them back.",
-		action:  "if you rely on that option, set useServerSideResetOffset=false.",
-	},
 }
 
 var rules = []rule{

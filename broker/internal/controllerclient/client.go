@@ -78,6 +78,7 @@ type group struct {
 	inSync     []int64 // sorted
 	version    int64   // syncStateSetEpoch
 	safe       int64   // an offset that all of inSync have had on disk; Apache RocketMQ's controller reports none
+	unclean    int64   // the latest epoch that began with an unclean election; likewise
 }
 
 func (g group) olderThan(other group) bool {
@@ -156,7 +157,7 @@ func (c *Client) Look() (s election.State, leads bool, changed <-chan struct{}) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if g := c.mastered; g.master != 0 {
-		s = election.State{Version: g.version, Epoch: g.epoch, Master: replicaOf(g.master), Requests: g.masterAddr}
+		s = election.State{Version: g.version, Epoch: g.epoch, Master: replicaOf(g.master), Requests: g.masterAddr, UncleanEpoch: g.unclean}
 		for _, id := range union(g.inSync, c.unsure) {
 			s.InSync = append(s.InSync, replicaOf(id))
 			if !slices.Contains(g.inSync, id) {

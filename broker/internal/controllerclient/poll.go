@@ -179,7 +179,7 @@ func parseGroup(resp *protocol.Command) (g group, err error) {
 		return g, err
 	}
 	g.inSync, g.version = union(set.BrokerIDs, nil), int64(set.Epoch)
-	g.safe = rpc.IntField(resp, protocol.ExtSafeOffset)
+	g.safe, g.unclean = rpc.IntField(resp, protocol.ExtSafeOffset), rpc.IntField(resp, protocol.ExtUncleanEpoch)
 	if info.MasterEpoch != nil {
 		g.epoch = int64(*info.MasterEpoch)
 	}

@@ -122,7 +122,9 @@ func (s *Service) ResetOffsets(h *protocol.ResetOffsetHeader, offsets map[int32]
 	reset := func(queue string, to seek) {
 		s.mu.Lock()
 		before, _ := s.position(group, queue)
-		s.move(group, queue, to)
+		if !h.MovesOnlyBack() || to.offset < before {
+			s.move(group, queue, to)
+		}
 		after, _ := s.position(group, queue)
 		if s.unlock(); after > before {
 			s.Accounting.Discard(diagnostics.Discard{Topic: m.parent, Group: group, Cause: diagnostics.CauseReset, Count: after - before,

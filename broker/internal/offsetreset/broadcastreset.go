@@ -13,13 +13,19 @@ import (
 	"rocketd/protocol"
 )
 
-// resetMembers records a reset for the connected members of a broadcast group, and for its known offline ones.
+// membersOf returns the connected members of a broadcast group, and its known offline ones.
+func (t *Tracker) membersOf(group, topic string, queues int) []string {
+	known := ofGroup(group, t.clients.readersOf(topic))
+	return append(t.connectedReaders(group), known[:min(len(known), maxBroadcastResets/max(queues, 1))]...)
+}
+
+func ofGroup(group string, readers []string) []string {
+	return slices.DeleteFunc(readers, func(reader string) bool { return !strings.HasPrefix(reader, group+"@") })
+}
+
+// resetMembers records a reset for the members of a broadcast group.
 func (t *Tracker) resetMembers(group, topic string, offsets map[int32]int64) {
-	ofGroup := func(readers []string) []string {
-		return slices.DeleteFunc(readers, func(reader string) bool { return !strings.HasPrefix(reader, group+"@") })
-	}
-	known, earlier := ofGroup(t.clients.readersOf(topic)), ofGroup(t.deps.Offsets.ResetGroupsOf(topic))
-	readers := append(t.connectedReaders(group), known[:min(len(known), maxBroadcastResets/max(len(offsets), 1))]...)
+	readers, earlier := t.membersOf(group, topic, len(offsets)), ofGroup(group, t.deps.Offsets.ResetGroupsOf(topic))
 	for queueID, offset := range offsets {
 		for _, reader := range earlier { // otherwise the resets of evicted clients would accumulate
 			t.deps.Offsets.TakeReset(reader, topic, queueID, 0)
@@ -35,24 +41,20 @@ func (t *Tracker) resetMembers(group, topic string, offsets map[int32]int64) {
 func (t *Tracker) takeMemberReset(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
 	offset, pending := t.pendingMemberReset(r, peerID, h)
 	if !pending {
-		return t.rewindAfterLoss(r, peerID, h)
+		return t.takeMemberBackward(r, peerID, h)
 	}
-	t.loss.accept(r)
 	_, sent := t.moves.last(r, peerID)
 	notified := sent || t.RecentlyMoved(r.reader, r.topic, r.queueID)
-	if !notified {
-		t.loss.endReplay(r)
-	}
 	arrived := h.QueueOffset == offset && (notified || offset == 0) // at 0, the client has no buffer to discard
 	if !arrived && !t.isPullConsumer(h) && !t.sharesClientID(r, h) {
-		return offset, t.moveMember(r, peerID, h.QueueOffset, offset)
+		return offset, t.moveMember(r, peerID)
 	}
 	t.deps.Offsets.FinishReset(r.reader, r.topic, r.queueID, offset)
 	t.moves.remove(r)
 	if !arrived {
 		return offset, protocol.PullOffsetMoved // only once: the application chooses its offsets, or the processes cannot be told apart
 	}
-	return t.resumeReplay(r, peerID, h)
+	return 0, protocol.Success
 }
 
 // sharesClientID reports whether several connections have a member's client id, as old clients on one host do.
@@ -95,15 +97,13 @@ func (t *Tracker) keepPending(r queueReader, offset int64) {
 }
 
 // moveMember returns the response code that moves a push consumer. Each connection first gets PULL_OFFSET_MOVED, as from Java,
-// because only that discards the buffer and can lower the stored offset. If the consumer does not follow, see replay.go.
-func (t *Tracker) moveMember(r queueReader, peerID uint64, from, to int64) int32 {
+// because only that discards the buffer and can lower the stored offset. A consumer that does not follow gets
+// PULL_RETRY_IMMEDIATELY.
+func (t *Tracker) moveMember(r queueReader, peerID uint64) int32 {
 	_, sent := t.moves.last(r, peerID)
-	t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
-	if t.loss.endReplay(r); !sent {
+	t.moves.add(r, move{peerID: peerID, expires: t.deps.Clock.Now().Add(reconnectTime)})
+	if !sent {
 		return protocol.PullOffsetMoved
-	}
-	if to < from && t.loss.hasRoomForReset(r) {
-		t.loss.beginReplay(r, to, from)
 	}
 	return protocol.PullRetryImmediately
 }

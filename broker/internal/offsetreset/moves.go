@@ -8,18 +8,38 @@ package offsetreset
 import (
 	"maps"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
 	"rocketd/protocol"
 )
 
-// maxMoves limits the remembered moves. Further ones are not repeated.
-const maxMoves = 1 << 18
+const (
+	// maxMoves limits the remembered moves. Further ones are not repeated.
+	maxMoves = 1 << 18
+	// reconnectTime is how long a move is repeated. It covers the timeout of a long poll, a route refresh and a rebalance.
+	reconnectTime = 2 * time.Minute
+)
+
+// queueReader identifies a consumer group, or one broadcast consumer ("group@clientID"), in one queue.
+type queueReader struct {
+	reader, topic string
+	queueID       int32
+}
+
+// clone copies the names, which may keep a whole request in memory.
+func (r queueReader) clone() queueReader {
+	return queueReader{strings.Clone(r.reader), strings.Clone(r.topic), r.queueID}
+}
 
 type move struct {
 	peerID  uint64
 	expires time.Time
+
+	// Only for a broadcast push consumer that has kept its stored offset; see takeMemberBackward.
+	from    int64 // that offset
+	arrived bool  // it has since pulled at the new offset
 }
 
 // recentMoves holds the latest move of each group, or broadcast consumer, in each queue.
@@ -54,7 +74,7 @@ func (u *recentMoves) last(r queueReader, peerID uint64) (m move, sent bool) {
 	return u.unknown, len(u.entries) >= maxMoves
 }
 
-// expire drops the old moves, except the rewinds that are still pending.
+// expire drops the old moves, except those whose reset is still pending.
 func (u *recentMoves) expire(now time.Time, pending func(queueReader) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -70,54 +90,38 @@ func (t *Tracker) RecentlyMoved(group, topic string, queueID int32) bool {
 
 // takeGroupReset is TakeReset for a clustering group.
 func (t *Tracker) takeGroupReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
-	r, offsets := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}, t.deps.Offsets
-	firstAfterLoss := t.checksGroup(r)
-	offset, moved, rewound := t.takePendingMove(r, peerID, h, firstAfterLoss)
+	r := queueReader{h.ConsumerGroup, h.Topic, h.QueueID}
+	offset, moved, rewound := t.takePendingMove(r, peerID, h)
 	if moved {
-		t.moves.add(r, move{peerID, t.deps.Clock.Now().Add(reconnectTime)})
-	} else if offset, rewound = t.repeatMove(r, peerID, h, firstAfterLoss); !rewound {
-		t.loss.notePull(r, peerID)
+		t.moves.add(r, move{peerID: peerID, expires: t.deps.Clock.Now().Add(reconnectTime)})
+	} else if offset, rewound = t.repeatMove(r, peerID, h); !rewound {
 		return 0, protocol.Success
 	}
-	offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
+	t.deps.Offsets.MoveBack(r.reader, r.topic, r.queueID, h.QueueOffset, offset)
 	if rewound && offset > 0 && t.mayHaveUnknownBuffer(h) {
 		return offset, protocol.PullRetryImmediately // the client keeps its buffer
 	}
 	return offset, protocol.PullOffsetMoved
 }
 
-// takePendingMove returns the offset of an admin's reset, or else of a rewind, which a seek cancels. rewound says that the
-// offset can be past messages that the consumer has buffered.
-func (t *Tracker) takePendingMove(r queueReader, peerID uint64, h *protocol.PullHeader, firstAfterLoss bool) (offset int64, moved, rewound bool) {
+// takePendingMove returns the offset of a reset, or of a rewind in a recreated queue. A seek cancels the rewind, and a backward
+// reset. rewound says that the offset can be past messages that the consumer has buffered.
+func (t *Tracker) takePendingMove(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, moved, rewound bool) {
 	offsets := t.deps.Offsets
-	if !firstAfterLoss && !offsets.Outdated(r.reader, r.topic, r.queueID, math.MaxInt64) {
-		return 0, false, false
-	}
-	isReset := offsets.Outdated(r.reader, r.topic, r.queueID, 0)
-	if !isReset && !t.isSeek(peerID, h) {
-		return t.takeRewind(r, peerID, h)
-	}
-	if firstAfterLoss {
-		t.loss.accept(r)
-	}
-	if !isReset {
-		offsets.TakeRewind(r.reader, r.topic, r.queueID)
-	}
-	offset, moved = offsets.TakeReset(r.reader, r.topic, r.queueID, h.QueueOffset)
-	return offset, moved, false
-}
-
-// takeRewind is takePendingMove for an offset that neither an admin nor the application has chosen.
-func (t *Tracker) takeRewind(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, moved, rewound bool) {
-	offsets := t.deps.Offsets
-	if offset, rewound = t.rewindGroup(peerID, h); rewound {
-		offsets.TakeRewind(r.reader, r.topic, r.queueID) // it would repeat more, because only the pull has the latest commit
+	if offset, moved = t.takeGroupBackward(r, peerID, h); moved {
 		return offset, true, true
 	}
-	if t.isPullConsumer(h) {
-		firstNew, pending := offsets.TakeRewind(r.reader, r.topic, r.queueID)
+	if !offsets.Outdated(r.reader, r.topic, r.queueID, math.MaxInt64) {
+		return 0, false, false
+	}
+	switch {
+	case offsets.Outdated(r.reader, r.topic, r.queueID, 0): // an admin's reset
+	case t.isSeek(peerID, h):
+		offsets.TakeRewind(r.reader, r.topic, r.queueID)
+	case t.isPullConsumer(h):
+		first, pending := offsets.TakeRewind(r.reader, r.topic, r.queueID)
 		committed, _ := offsets.Query(r.reader, r.topic, r.queueID)
-		offset = max(firstNew, committed) // an admin tool may have moved the group on
+		offset = max(first, committed) // an admin tool may have moved the group on
 		moved = pending && h.QueueOffset > offset
 		return offset, moved, moved
 	}
@@ -139,15 +143,14 @@ func (t *Tracker) mayHaveUnknownBuffer(h *protocol.PullHeader) bool {
 	return pollsWithoutCommit && (unknownGroup || t.IsBroadcasting(h.ConsumerGroup))
 }
 
-// repeatMove returns the offset for a consumer that would skip messages that its group was moved back to, or that reuse
-// lost offsets.
-func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeader, firstAfterLoss bool) (offset int64, missed bool) {
+// repeatMove returns the offset for a consumer that would skip messages that its group was moved back to.
+func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeader) (offset int64, missed bool) {
 	offsets := t.deps.Offsets
 	offset, _ = offsets.QueryPull(r.reader, r.topic, r.queueID)
 	if h.QueueOffset <= offset {
 		return 0, false
 	}
-	wouldSkip := offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1) || (!firstAfterLoss && t.pullPredatesLoss(r, peerID, h))
+	wouldSkip := offsets.PredatesMove(r.reader, r.topic, r.queueID, offset+1)
 	if !wouldSkip || !t.deps.IsMaster() || t.IsBroadcasting(r.reader) {
 		return 0, false
 	}
@@ -155,7 +158,7 @@ func (t *Tracker) repeatMove(r queueReader, peerID uint64, h *protocol.PullHeade
 	if sent || t.deps.Clock.Now().After(earlier.expires) || t.isSeek(peerID, h) {
 		return 0, false
 	}
-	t.moves.add(r, move{peerID, earlier.expires}) // with a new deadline, a client that always reconnects would never advance
+	t.moves.add(r, move{peerID: peerID, expires: earlier.expires}) // with a new deadline, a client that always reconnects would never advance
 	if committed, ok := offsets.Query(r.reader, r.topic, r.queueID); ok && committed >= 0 {
 		offset = min(offset, committed) // a push consumer discards its buffered messages
 	} else if h.SysFlag&protocol.PullFlagCommitOffset != 0 && h.CommitOffset >= 0 {

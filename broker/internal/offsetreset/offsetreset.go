@@ -11,6 +11,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -59,7 +60,6 @@ type Deps struct {
 	Consumers    *clients.Consumers
 	StartLog     StartLog // may be nil
 	ClientsFile  *jsontable.File
-	LossFile     *jsontable.File
 	IsMaster     func() bool
 	LogStart     func() int64                      // the minimum offset of the commit log
 	SaveOffsets  func() error                      // saves Offsets, and includes them in the slaves' next sync
@@ -77,8 +77,6 @@ type Deps struct {
 	OnUnknownGroups func(topic string)
 	// IsRecent reports whether a new group still gets a queue whose first message is at a commit log offset.
 	IsRecent func(phyOffset int64) bool
-	// ReadsFromSlave reports whether a group is sent to a slave for the message at a commit log offset.
-	ReadsFromSlave func(group string, phyOffset int64) bool
 }
 
 // Tracker holds the start offsets and the broadcast offsets of one Broker. It is safe for concurrent use.
@@ -93,13 +91,13 @@ type Tracker struct {
 	unsaved    unsavedStarts
 	moves      recentMoves
 	clients    *knownClients
-	loss       *loss
+	reusedFrom atomic.Pointer[int64] // the end of the commit log after a loss of messages at this start, or nil
 }
 
 // New returns a Tracker. Call Open before using it.
 func New(deps Deps) *Tracker {
 	return &Tracker{
-		deps: deps, broadcasts: clients.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile), loss: newLoss(deps.LossFile),
+		deps: deps, broadcasts: clients.NewBroadcasts(deps.Consumers, deps.Clock), clients: newKnownClients(deps.ClientsFile),
 		moves: recentMoves{entries: map[queueReader]move{}},
 	}
 }
@@ -117,13 +115,10 @@ func (t *Tracker) ClientsTable() *jsontable.Kept { return t.clients.Kept }
 func (t *Tracker) Run(ctx context.Context) error {
 	ticker := t.deps.Clock.NewTicker(tickInterval)
 	defer ticker.Stop()
-	for uptime := tickInterval; ; uptime += tickInterval {
+	for {
 		select {
 		case <-ctx.Done():
 			t.CommitBroadcasts()
-			if t.loss.isRecent() { // pullPredatesLoss needs the last pull offsets, which alone cause no save
-				t.deps.Offsets.Changed()
-			}
 			return nil
 		case <-ticker.Chan():
 			t.CommitBroadcasts()
@@ -131,8 +126,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 			t.expirePullStarts()
 			t.queried.expire(t.deps.Clock.Now())
 			t.queriedMin.expire(t.deps.Clock.Now())
-			t.moves.expire(t.deps.Clock.Now(), t.checksGroup)
-			t.loss.expire(t.deps.LogStart(), uptime)
+			t.moves.expire(t.deps.Clock.Now(), func(r queueReader) bool { return t.deps.Offsets.HasBackward(r.reader, r.topic, r.queueID) })
 		}
 	}
 }
@@ -155,18 +149,12 @@ func (t *Tracker) Reset(group, topic string, offsets map[int32]int64) {
 	}
 }
 
-// TakeReset returns the offset that a pull must move to: after a reset by an admin, or when the queue was
-// recreated or truncated and the consumer's offset is stale. code is the response code, or Success for no move.
+// TakeReset returns the offset that a pull must move to: after a reset, or when the queue was recreated and the consumer's
+// offset is stale. code is the response code, or Success for no move.
 func (t *Tracker) TakeReset(peerID uint64, h *protocol.PullHeader) (offset int64, code int32) {
-	offsets := t.deps.Offsets
-	if t.loss.emptyStore.Load() && isProxiedBroadcast(h) { // the consumer may later pull directly with this offset
-		t.loss.markCurrent(anyReader(h.Topic, h.QueueID))
-	}
 	client := ""
-	if offsets.RedirectsClients() || t.loss.active() {
-		if client = t.broadcastClientID(peerID, h.ConsumerGroup); client == "" {
-			t.unidentifiedPull(peerID, h)
-		}
+	if t.deps.Offsets.RedirectsClients() {
+		client = t.broadcastClientID(peerID, h.ConsumerGroup)
 	}
 	if client == "" {
 		return t.takeGroupReset(peerID, h)

@@ -8,7 +8,9 @@ package offsetreset
 
 import (
 	"bufio"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -161,6 +163,12 @@ func (t *knownClients) evictOldest() {
 		delete(t.topics, oldestTopic)
 	}
 	t.pairs--
+}
+
+func (t *knownClients) topicNames() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Sorted(maps.Keys(t.topics))
 }
 
 func (t *knownClients) readersOf(topic string) (readers []string) {

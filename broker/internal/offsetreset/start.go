@@ -162,7 +162,6 @@ func (t *Tracker) MaxOffset(peerID uint64, topic string, queueID int32) int64 {
 
 // noteQueried remembers the response to a query for the end of a queue, or for the offset at a time.
 func (t *Tracker) noteQueried(peerID uint64, topic string, queueID int32, offset int64) {
-	t.offsetQueried(peerID, topic, queueID, offset)
 	if offset > 0 {
 		t.queried.set(peerQueue{peerID, topic, queueID}, offset, t.deps.Clock.Now())
 	}

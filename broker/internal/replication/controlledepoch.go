@@ -45,6 +45,7 @@ func (c *ControllerMode) enter(s *store.Store) error {
 	case e.state.Epoch <= history.Last():
 		notElected = fmt.Errorf("%w: the controller assigned epoch %d, but %s already has epoch %d", ErrNotElected, e.state.Epoch, c.config.EpochFile, history.Last())
 	default:
+		e.unclean = e.state.UncleanEpoch > history.Last()
 		start := marks.Appended
 		if len(history) == 0 {
 			start = marks.Min // a Java master cannot replicate messages that precede its first epoch

@@ -71,7 +71,7 @@ func (r *electedMaster) Recover(context.Context) error {
 	if err := r.createMissingTopics(); err != nil {
 		return err
 	}
-	if err := r.RepairOffsets(); errors.Is(err, ErrRestoreUnsaved) { // any other is logged, and the periodic save retries
+	if err := r.RepairOffsets(); errors.Is(err, ErrResetsUnsaved) { // any other is logged, and the periodic save retries
 		return err
 	}
 	return nil

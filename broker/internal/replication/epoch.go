@@ -47,6 +47,8 @@ type Epoch struct {
 	isMaster bool
 	state    election.State // the election state at the start of the epoch
 	self     election.Replica
+	unclean  bool // this master was elected although it was not in sync
+	first    bool // this master has messages, and the voters have had no master before
 
 	entered chan struct{} // closed once the Broker has opened its store and taken its role
 	failed  chan error    // receives a store error that requires a restart of the Broker

@@ -81,12 +81,8 @@ type Leases struct {
 	// Snapshot returns the leases as a JSON object, or nil if there are none.
 	Snapshot func() ([]byte, error)
 	// Apply replaces the leases with those of a snapshot, and adds shiftMs to their deadlines.
-	Apply func(snapshot []byte, shiftMs int64) error
-	// Version identifies the last snapshot that was taken or applied, or is empty. The master omits one that the slave has.
-	Version func() string
+	Apply   func(snapshot []byte, shiftMs int64) error
 	OwnFile bool // Feature.Save saves the leases, so leases.json omits them
-	// BeforeLog makes a static slave apply and save the leases before each HA connection, too. It requires OwnFile.
-	BeforeLog bool
 	// Durable makes PublishLeases, and a slave that confirms a metadata version, save a change of these leases in leases.json.
 	Durable bool
 }

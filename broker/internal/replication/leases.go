@@ -25,11 +25,7 @@ import (
 	"rocketd/remoting"
 )
 
-const (
-	leasesField = "leases"
-	// leasesVersionField and the name of a Feature are the field for the Version of the requester's leases.
-	leasesVersionField = "leasesVersion."
-)
+const leasesField = "leases"
 
 // leases is a snapshot of the leases of one Broker.
 type leases struct {
@@ -40,8 +36,6 @@ type leases struct {
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// OnlyTailUnconfirmed adds that all in-sync replicas have the records of earlier epochs, to which inherited progress refers.
 	OnlyTailUnconfirmed bool `json:"onlyTailUnconfirmed,omitempty"`
-	// Unchanged names the features whose leases are omitted, because the requester has their Version.
-	Unchanged []string `json:"unchanged,omitempty"`
 
 	shiftMs int64 // converts its times to this Broker's clock; the time in transit extends each lease
 }
@@ -74,7 +68,7 @@ func (n *node) snapshotLeases(forFile bool) (leases, error) {
 
 func (n *node) applyLeases(l leases, fromFile bool) (failed error) {
 	for _, f := range n.features {
-		if f.Leases == nil || (fromFile && f.Leases.OwnFile) || slices.Contains(l.Unchanged, f.Name) {
+		if f.Leases == nil || (fromFile && f.Leases.OwnFile) {
 			continue
 		}
 		state := l.States[f.Name]
@@ -92,11 +86,6 @@ func (n *node) applyLeases(l leases, fromFile bool) (failed error) {
 func (n *node) fetchLeases(ctx context.Context, addr string) (l leases, err error) {
 	req := request(protocol.GetAllDelayOffset)
 	req.SetField(leasesField, "true")
-	for _, f := range n.features {
-		if version := f.leasesVersion(); version != "" {
-			req.SetField(leasesVersionField+f.Name, version)
-		}
-	}
 	body, err := n.callChunked(ctx, addr, req)
 	if err != nil {
 		return l, err
@@ -104,36 +93,6 @@ func (n *node) fetchLeases(ctx context.Context, addr string) (l leases, err erro
 	err = fastjson.Unmarshal(body, &l)
 	l.shiftMs = n.Clock.Now().UnixMilli() - l.NowMs
 	return l, err
-}
-
-func (f Feature) leasesVersion() string {
-	if f.Leases == nil || f.Leases.Version == nil {
-		return ""
-	}
-	return f.Leases.Version()
-}
-
-func (n *node) omitUnchanged(l *leases, req *protocol.Command) {
-	for _, f := range n.features {
-		if known, _ := req.Field(leasesVersionField + f.Name); known != "" && known == f.leasesVersion() {
-			delete(l.States, f.Name)
-			l.Unchanged = append(l.Unchanged, f.Name)
-		}
-	}
-}
-
-// syncLeasesBeforeLog applies the leases that a slave needs before it gets more of the master's commit log.
-func (s *slave) syncLeasesBeforeLog(ctx context.Context) error {
-	l, err := s.fetchLeases(ctx, s.masterAddr())
-	if isUnsupported(err) {
-		return nil
-	}
-	for _, f := range s.features {
-		if state := l.States[f.Name]; err == nil && state != nil && f.Leases != nil && f.Leases.BeforeLog {
-			err = errors.Join(f.Leases.Apply(state, l.shiftMs), f.Save())
-		}
-	}
-	return err
 }
 
 // WithLeases wraps the handler of GET_ALL_DELAY_OFFSET, so that it also serves the leases.
@@ -146,7 +105,6 @@ func (m *Manager) WithLeases(serve remoting.Handler[protocol.Empty, protocol.Emp
 		if err != nil {
 			return nil, err
 		}
-		m.omitUnchanged(&l, c.Request())
 		l.Unconfirmed = !m.awaitConfirmed(ctx)
 		select {
 		case <-m.online:

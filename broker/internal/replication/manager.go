@@ -97,9 +97,10 @@ type Hooks struct {
 	// PauseClients holds the requests of producers and consumers, once those in progress are complete or ctx ends.
 	PauseClients func(ctx context.Context) (resume func())
 
-	SaveRepairs   func() error // writes the consumer offsets and rewinds that RepairOffsets has changed
+	SaveRepairs   func() error // writes the consumer offsets and resets that RepairOffsets has changed
 	SaveProgress  func() error // writes the consumer offsets, and the state that belongs to them, to disk
 	RepairOffsets func() error // lowers consumer offsets that are beyond the end of their queues
+	OnFollow      func()       // runs when a slave has applied its master's progress
 }
 
 // Deps are the dependencies of a Manager.

@@ -176,6 +176,7 @@ func (s *slave) syncProgress(ctx context.Context, next *progress) error {
 	if end == 0 {
 		p.version.offsets = "" // without messages they do not matter yet
 		s.setApplied(p.version)
+		s.OnFollow()
 		return s.applyLeases(p.leases, false)
 	}
 	next.offsets = nil
@@ -229,6 +230,7 @@ func (s *slave) applyProgress() error {
 	if p.offsets != nil {
 		s.Offsets.Follow(p.offsets)
 	}
+	s.OnFollow()
 	if err := s.applyLeases(p.leases, false); err != nil {
 		return err
 	}

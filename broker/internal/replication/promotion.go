@@ -70,6 +70,12 @@ func (m *Manager) DescribePromotion() string {
 	return "this slave was promoted, and may not have replicated everything"
 }
 
+// ElectedUncleanly reports whether a controller has elected this master although it was not in sync.
+func (m *Manager) ElectedUncleanly() bool { return m.epoch != nil && m.epoch.unclean }
+
+// IsFirstElected reports whether this is the first master of new voters, and already has messages.
+func (m *Manager) IsFirstElected() bool { return m.epoch != nil && m.epoch.first }
+
 // reportIfAheadOfSuccessor takes the result of checkCommitLog, and reports once that this former master has messages that the
 // new master lacks.
 func (s *slave) reportIfAheadOfSuccessor(err error) {

@@ -187,6 +187,7 @@ func (r *raftMode) beginEpoch(file *election.EpochFile, end, above int64) error 
 	if err := e.voter.Change(next); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotElected, err)
 	}
+	e.first = e.state.Epoch == 0 && end > 0
 	e.state, file.History = next, next.History
 	r.Log.Warn().Int64("reign", next.Epoch).Int64("from", end).Int("inSync", len(next.InSync)).
 		Msg("this Broker is the elected master: a new epoch has begun")

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// repairs.go: a static master stores no message until the offsets and rewinds that it has corrected at startup are on disk.
+// repairs.go: a static master stores no message until the offsets and resets that it has corrected at startup are on disk.
 // New messages reuse the offsets of lost ones, so after another restart consumers would skip them.
 
 package replication
@@ -16,8 +16,8 @@ import (
 
 const repairRetryInterval = time.Second
 
-// ErrRestoreUnsaved is an error of RepairOffsets that fails the start of an elected master, for the same reason.
-var ErrRestoreUnsaved = errors.New("failed to save the rewinds of the restored store")
+// ErrResetsUnsaved is an error of RepairOffsets that fails the start of an elected master, for the same reason.
+var ErrResetsUnsaved = errors.New("failed to save the offset resets after a loss of messages")
 
 // RepairsUnsaved reports whether a static master has yet to save its corrections.
 func (m *Manager) RepairsUnsaved() bool { return m.repairsUnsaved.Load() }

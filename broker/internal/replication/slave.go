@@ -262,9 +262,6 @@ func (s *slave) connectStatic(ctx context.Context) (int64, error) {
 	}
 	start, err := s.checkCommitLog(ctx, s.masterAddr(), s.client.NoteMasterEnd)
 	s.reportIfAheadOfSuccessor(err)
-	if err == nil && s.masterAddr() != "" {
-		err = s.syncLeasesBeforeLog(ctx)
-	}
 	return start, err
 }
 

@@ -22,7 +22,7 @@ const (
 
 	streakGap      = time.Minute // a longer pause between two rejections starts a new streak
 	maxNameBytes   = 255
-	maxRemarkBytes = 300
+	maxRemarkBytes = 400
 	maxClients     = 3           // the most recent clients that an entry names
 	streakLogGap   = time.Minute // between two log lines about one entry
 )

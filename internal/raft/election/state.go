@@ -23,6 +23,8 @@ type State struct {
 	InSync []Replica `json:"inSync"`
 	// Unconfirmed are the members of InSync that a controller may or may not have added. It is empty with Raft.
 	Unconfirmed []Replica `json:"-"`
+	// UncleanEpoch is the latest epoch for which a controller has elected a replica that was not in sync. It is 0 with Raft.
+	UncleanEpoch int64 `json:"-"`
 	// Safe is a commit log offset that all in-sync replicas once confirmed. One that now ends before it has lost
 	// messages.
 	Safe    int64  `json:"safe"`
