@@ -104,7 +104,7 @@ func TestWaitingPopBytes(t *testing.T) {
 	for range conns {
 		park(pops)
 	}
-	per := float64(heapBytes()-before) / conns / pops
+	per := (float64(heapBytes()) - float64(before)) / conns / pops // an earlier test's Broker may be freed meanwhile
 	t.Log("bytes per waiting pop:", per)
 	require.LessOrEqual(t, per, float64(popWaitingBytes))
 }
