@@ -280,6 +280,25 @@ func TestAMasterWaitsForItsSlaveIfItBecameStrictOnlyAfterThePowerLoss(t *testing
 	})
 }
 
+// Without flushDiskType, Java has acknowledged messages that only its slave may have.
+func TestAMasterWaitsForItsSlaveAfterAPowerLossUnderJava(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newSyncPair(t, withAsyncFlush)
+		p.serveNames("names:9876")
+		time.Sleep(time.Minute) // the first messages are flushed
+		disk := p.masterDisk.CrashClone(rand.New(rand.NewSource(1)))
+		require.NoError(t, p.master.stop())
+		require.NoError(t, p.slave.stop())
+		for _, own := range []string{"rocketd.mark", "rocketd.queues", "config/slaves.json", "config/slaves.json.bak", "config/slaveHistory.json"} {
+			require.NoError(t, vfs.RemoveAll(disk, "/store/"+own))
+		}
+
+		waiting, stop := p.runWaitingMaster(disk, func(c *Config) { c.NamesrvAddr = "names:9876" })
+		defer stop()
+		require.ErrorContains(t, waiting.CheckReady(), "only a slave may have acknowledged messages")
+	})
+}
+
 func TestANewMasterSavesItsFirstSlaveAtOnce(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p := &virtualPair{pair{t: t, slaveDisk: vfs.NewMem(), masterDisk: vfs.NewMem(), change: func(c *Config) {

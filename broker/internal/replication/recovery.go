@@ -67,8 +67,9 @@ func (r staticMaster) recoverFromSlave(ctx context.Context) error {
 	}
 	file := r.loadSlaveAddrs()
 	saved := file.addrs
-	flushedFirst := r.cfg.flushesFirst() && !file.asyncFlush // the configuration may have changed since the crash
-	if flushedFirst {                                        // slaves got only fsynced data, so one that is down is not worth waiting for
+	// The configuration may have changed since the crash. To Java, the same file without flushDiskType has meant ASYNC_FLUSH.
+	flushedFirst := r.cfg.flushesFirst() && !file.asyncFlush && !r.store.MayBeFromJava()
+	if flushedFirst { // slaves got only fsynced data, so one that is down is not worth waiting for
 		clear(saved)
 	}
 	if marks := r.store.Marks(); marks.Appended == marks.Min && len(saved) == 0 { // the disk may be missing
