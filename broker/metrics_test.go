@@ -166,11 +166,12 @@ func TestCountersOfRareEventsBeginAtZero(t *testing.T) {
 	}
 	require.Contains(t, strings.Join(before["rocketmq_send_to_dlq_messages_total"], "\n"), `value:"CLIENT_INNER_PRODUCER"`, "dead letters of ordered consumption")
 	for _, request := range []string{"send_message", "send_message_v2", "send_batch_message"} {
-		require.Condition(t, func() bool {
-			return slices.ContainsFunc(before["rocketmq_rpc_latency_milliseconds"], func(series string) bool {
-				return strings.Contains(series, `value:"`+request+`"`) && strings.Contains(series, `value:"flush_disk_timeout"`) && strings.Contains(series, `value:"remoting"`) && strings.Contains(series, "sample_count:0")
-			})
-		}, request)
+		for _, outcome := range []string{"flush_disk_timeout", "slave_not_available"} {
+			require.True(t, slices.ContainsFunc(before["rocketmq_rpc_latency_milliseconds"], func(series string) bool {
+				return strings.Contains(series, `value:"`+request+`"`) && strings.Contains(series, `value:"`+outcome+`"`) &&
+					strings.Contains(series, `value:"remoting"`) && strings.Contains(series, "sample_count:0")
+			}), "%s, %s", request, outcome)
+		}
 	}
 	w.sendTo(0)
 	m := b.records("T")[0]

@@ -52,7 +52,7 @@ const startAcceptLayout = "2006-01-02 15:04:05,000"
 // sendOutcomes lists the response codes whose send counters are exported as 0 from startup, so that alerts on their
 // increase see the first failure.
 var sendOutcomes = remoting.CountFromZero(protocol.Success, protocol.SystemError, protocol.SystemBusy, protocol.ServiceNotAvailable,
-	protocol.FlushDiskTimeout, protocol.FlushSlaveTimeout)
+	protocol.FlushDiskTimeout, protocol.FlushSlaveTimeout, protocol.SlaveNotAvailable)
 
 // send stores one message or a batch. It runs on the connection's reader goroutine, so work that may block is detached,
 // and the call is parked while it waits for the fsync.
