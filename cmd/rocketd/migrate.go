@@ -30,8 +30,8 @@ the options and environment (ROCKETMQ_HOME, NAMESRV_ADDR, JAVA_OPT) that you wil
 flushDiskType, it also times a few fsyncs of a nameless temporary file on the disk of the commit log.
 
 Exit code 0 means that mqbroker will start once the Java Broker has stopped; 1 means that it will not, that it would
-find no store, that a 4.x master would lose its synchronous replication, or that the check could not be completed. Busy
-ports are attributed to the running Broker, so repeat the check after stopping it.`
+find no store, or that the check could not be completed. Busy ports are attributed to the running Broker, so repeat the
+check after stopping it.`
 
 func migrateCommand() *cobra.Command {
 	var o options
