@@ -10,7 +10,8 @@ var grpcLedger = []Entry{
 	{"grpc-words", "grpc", Deliberate, "gRPC error texts contain no Java class names or URLs.", "Programs use the status code.", nil},
 	{"grpc-entries", "grpc", Deliberate,
 		"The response to a multi-message send has one entry per message; the Java Proxy returns one for all. Messages that cannot form a " +
-			"batch are stored one by one, and a failure also fails the rest of its message group. A call's size is limited " +
+			"batch are stored one by one, in order only within a message group or lite topic, and a failure also fails the rest of its " +
+			"message group. A call's size is limited " +
 			"(docs/reference/proxy.md#batches).",
 		"Each message needs its own ID and offset. In a batch, these messages would be rejected, or lose their delivery time or order.", nil},
 	{"grpc-transactions", "grpc", Deliberate, "A transaction ID encodes the position of its half message, so the transaction can be committed or rolled back at any time. The Java Proxy forgets the position after 30 seconds or a restart.", "A commit or rollback must not be lost.", nil},
