@@ -148,5 +148,6 @@ func TestRegressionPlansAreValid(t *testing.T) {
 		p, err := Parse(text)
 		require.NoError(t, err, file)
 		require.NotEmpty(t, p.Comment, file)
+		require.True(t, p.Defaults || p.Keys["flushDiskType"] != "", "%s must name the flush mode that it was recorded with", file)
 	}
 }
