@@ -266,6 +266,27 @@ func TestAResetWithoutForceSkipsNoBacklog(t *testing.T) {
 	})
 }
 
+// The group's offset comes from a commit, as in a store from Java, so the Broker has no record of its first pop.
+func TestAnOrderedAckDoesNotUndoAResetWithoutForce(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		p := newLoneMaster(t, syncFlushing)
+		w := dial(t, p.master, "10911")
+		sendBodies(t, w, "in flight")
+		p.mustCall(protocol.UpdateAndCreateSubscriptionGroup, "", `{"groupName":"G"}`)
+		p.mustCall(protocol.UpdateConsumerOffset, "consumerGroup=G topic=T queueId=0 commitOffset=1", "")
+		pop := func(attempt string) *protocol.Command {
+			return w.call(protocol.PopMessage, popFields("T", "order=true attemptId="+attempt), "")
+		}
+		bodies, receipts := popped(t, pop("a"))
+		require.Equal(t, []string{"in flight"}, bodies)
+
+		p.mustCall(protocol.InvokeBrokerToResetOffset, "topic=T group=G isForce=false timestamp=0", "")
+		bodies = bodiesOf(t, pop("b").Body)
+		w.ack(protocol.AckMessage, ackFields("T", receipts[0]), receipts[0])
+		require.Equal(t, []string{"m", "in flight"}, append(bodies, bodiesOf(t, pop("c").Body)...))
+	})
+}
+
 func TestThePendingRewindsOfAnEarlierReleaseBecomeResets(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		p, consumers := newLoneMaster(t, syncFlushing), everyKindOfConsumer("")

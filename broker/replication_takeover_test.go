@@ -46,6 +46,9 @@ func TestATakeoverKeepsTheChangesThatTheSlaveHasMissed(t *testing.T) {
 			code := p.serve(p.master, protocol.InvokeBrokerToResetOffset, "topic=T group=G timestamp=0 isForce=true queueId=0 offset=0")
 			require.Equal(p.t, protocol.FlushSlaveTimeout, code, "an acting master could undo the reset")
 		},
+		"reset without force": func(p *virtualPair) {
+			require.Equal(p.t, protocol.FlushSlaveTimeout, p.serve(p.master, protocol.InvokeBrokerToResetOffset, "topic=T group=G timestamp=0 isForce=false"))
+		},
 		"deletion": (*virtualPair).deleteWithoutSlave,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -57,6 +57,17 @@ func (o *Offsets) HasBackward(reader, topic string, queueID int32) bool {
 	return ok
 }
 
+// AwaitsMoveBack reports whether a pending backward reset has lowered the group's committed offset.
+func (o *Offsets) AwaitsMoveBack(group, topic string, queueID int32) bool {
+	key := offsetKey{topic: topic, group: group}
+	s := o.shard(key)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_, pending := s.backward.get(key, queueID)
+	_, moved := s.moved[key][queueID]
+	return pending && moved
+}
+
 // FinishBackward clears a pending backward reset, unless one to another offset has replaced it.
 func (o *Offsets) FinishBackward(reader, topic string, queueID int32, offset int64) {
 	key := offsetKey{topic: topic, group: reader}

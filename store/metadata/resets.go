@@ -150,7 +150,10 @@ func (o *Offsets) TakeReset(group, topic string, queueID int32, offset int64) (t
 	var reset bool
 	if !o.slaveMode.Load() {
 		to, reset = take(s.resets, key, queueID)
-		if _, ok := s.backward.take(key, queueID); ok { // the group pops now
+		if back, ok := s.backward.take(key, queueID); ok { // the group pops now
+			if _, lowered := s.moved[key][queueID]; lowered && !reset { // the ack of an earlier ordered pop would undo it
+				to, reset = back, true
+			}
 			o.changed()
 		}
 	}

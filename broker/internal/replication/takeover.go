@@ -143,7 +143,8 @@ func (n *node) fetchSlaveCommits(ctx context.Context, addr string) (*metadata.Co
 	}
 	offsets.DeleteFunc(func(group, topic string, queueID int32) bool {
 		_, committed := own.Table[topic+"@"+group][queueID]
-		return !committed && own.Table != nil || isDeleted(topic) || n.Offsets.Outdated(group, topic, queueID, 0)
+		reset := n.Offsets.Outdated(group, topic, queueID, 0) || n.Offsets.AwaitsMoveBack(group, topic, queueID)
+		return (!committed && own.Table != nil) || isDeleted(topic) || reset
 	})
 	return offsets, nil
 }
