@@ -40,6 +40,7 @@ func (s *Snapshot) sumDiscards() {
 // sumByCause reads masters and slaves, because a former master keeps its record.
 func (s *Snapshot) sumByCause(of func(*diagnostics.BrokerReport) []diagnostics.Discarded) (all []Discards) {
 	sums := map[[4]string]*Discards{}
+	lossRemarks := map[[4]string]string{} // only the master's remark has the command that resets the consumers
 	for _, b := range s.Brokers {
 		if b.Err != nil || b.report == nil {
 			continue
@@ -57,6 +58,10 @@ func (s *Snapshot) sumByCause(of func(*diagnostics.BrokerReport) []diagnostics.D
 					sum.MessageID, sum.Place = d.Places[n-1].MessageID, d.Places[n-1]
 				}
 			}
+			if d.Cause == diagnostics.CausePossibleLoss && b.ID == 0 {
+				lossRemarks[key] = d.Remark
+			}
+			sum.Remark = cmp.Or(lossRemarks[key], sum.Remark)
 			sums[key], sum.Count, sum.First = sum, d.Count, earliest(sum.First, s.ago(d.FirstMs))
 		}
 	}

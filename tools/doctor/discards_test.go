@@ -27,6 +27,17 @@ func TestDiscardsAreReportedByCause(t *testing.T) {
 	}
 }
 
+func TestAFormerMasterDoesNotHideTheCommandAfterALoss(t *testing.T) {
+	const report = `{"discards":[{"cause":"possible-loss","remark":%q,"lastMs":%d}]}`
+	p := newFixture()
+	p.master.Status[diagnostics.Field] = fmt.Sprintf(report, "others need: mqadmin resetOffsetByTime -f false -s 1000", 60_000)
+	p.slave.Status = map[string]string{diagnostics.Field: fmt.Sprintf(report, "this former master has messages that the new master lacks", 0)}
+	p.diagnose(0)
+	p.diagnose(time.Second)
+	require.Len(t, p.last.Findings, 1)
+	require.Contains(t, i18n.English.Text(p.last.Findings[0].Evidence), "resetOffsetByTime -f false -s 1000")
+}
+
 func TestADismissedDiscardReturnsWithTheNextOne(t *testing.T) {
 	p := newFixture()
 	discarded := func(ago time.Duration) {
