@@ -36,6 +36,7 @@ type slaveAddrsFile struct {
 
 	Reporting  []int64 `json:"reportingSlaves,omitempty"` // deletions.go
 	AsyncFlush bool    `json:"asyncFlush,omitempty"`      // recovery.go
+	SyncFlush  bool    `json:"syncFlush,omitempty"`       // its opposite; older files have neither
 
 	DeletionOffsets *deletionOffsets `json:"deletionOffsets,omitempty"` // deletedtopics.go
 }
@@ -103,14 +104,14 @@ func (s *slaveAddrs) read(text []byte) error {
 	s.masterState = masterState{content.MasterRunning, content.MasterEnd}
 	if content.Master == s.master { // a copy of the store on another host must not contact the original's slaves
 		maps.Copy(s.addrs, content.Slaves)
-		s.reporting, s.asyncFlush = content.Reporting, content.AsyncFlush
+		s.reporting, s.asyncFlush = content.Reporting, content.AsyncFlush || (len(content.Slaves) > 0 && !content.SyncFlush)
 	}
 	return nil
 }
 
 func (s *slaveAddrs) print(w *bufio.Writer) error {
 	text, err := fastjson.Marshal(slaveAddrsFile{
-		Master: s.master, Slaves: s.addrs, Reporting: s.reporting, AsyncFlush: s.asyncFlush,
+		Master: s.master, Slaves: s.addrs, Reporting: s.reporting, AsyncFlush: s.asyncFlush, SyncFlush: !s.asyncFlush,
 		RocketdMaster: s.rocketdMaster, MasterRunning: s.masterState.running, MasterEnd: s.masterState.end, DeletionOffsets: s.deletionOffsets,
 	})
 	if err == nil {
