@@ -96,7 +96,7 @@ func TestASlaveAppliesNoLeasesOfAnotherEmptyStore(t *testing.T) {
 	m, err := openManager(t, vfs.NewMem(), Config{}, nil)
 	require.NoError(t, err)
 	applied := 0
-	m.Cluster = emptyMaster{}
+	m.Cluster, m.OnFollow = emptyMaster{}, func() {}
 	m.features = Features{{Name: "locks", Leases: &Leases{Apply: func([]byte, int64) error {
 		applied++
 		return nil
