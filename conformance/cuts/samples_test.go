@@ -248,7 +248,7 @@ func (c *sampleCluster) requireOnSlaves(acked map[string][]string) {
 			err = errors.Join(err, f.Close())
 		}
 		require.NoError(c.t, err)
-		require.Zero(c.t, len(missing(acked[name], count(log))), "acknowledged messages that the slave of %s lacks, of %d", name, len(acked[name]))
+		require.Empty(c.t, missing(acked[name], count(log)), "acknowledged messages that the slave of %s lacks, of %d", name, len(acked[name]))
 	}
 }
 

@@ -133,7 +133,7 @@ func (r staticMaster) keepSlaveHistory(ctx context.Context) error {
 			r.Log.Warn().Err(err).Msg("failed to record that this master has a slave; sends that need it by default time out until a retry succeeds")
 		}
 		if logged = err != nil; ctx.Err() != nil {
-			return nil
+			return nil //nolint:nilerr // the next start records the slave again
 		}
 		r.onAck()
 		select {
