@@ -19,7 +19,9 @@ import (
 // TestEveryServedCodeHasRows checks that every request code with a handler in requests.go has a family of rows.
 func TestEveryServedCodeHasRows(t *testing.T) {
 	for to, file := range map[server]string{toBroker: "broker/requests.go", toNames: "namesrv/requests.go"} {
-		covered := map[string]bool{"gethistory": true, "getrates": true, "getvoters": true, "updatevoters": true, "reportrejections": true} // Java has none of these
+		covered := map[string]bool{ // Java has none of these
+			"gethistory": true, "getrates": true, "getvoters": true, "updatevoters": true, "reportrejections": true, "forgetslave": true,
+		}
 		for _, f := range slices.Concat(families, transactionRows, liteRows) {
 			if f.to == to {
 				covered[plain(protocol.RequestName(f.code))] = true
