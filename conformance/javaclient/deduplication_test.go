@@ -56,7 +56,9 @@ func TestDeduplicationOfAsyncRetryAtAnotherBroker(t *testing.T) {
 	eachFaulty(t, releases[1:], func(t *testing.T, j *client, srv *rmqtest.Server) {
 		topic, second := j.newTopic(1), *j.c
 		var err error
-		second.Broker, err = j.c.AddMaster(target.InProc, "broker-b", withDeduplication.Broker)
+		// A Broker stores a retry again if the first Broker is less durable, and rmqtest does not wait for the fsync.
+		keys := map[string]string{"duplicateWindowSeconds": "600", "flushDiskType": "ASYNC_FLUSH"}
+		second.Broker, err = j.c.AddMaster(target.InProc, "broker-b", keys)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, second.Broker.Stop()) })
 		require.NoError(t, second.ShareTopic(topic, "", 2))
