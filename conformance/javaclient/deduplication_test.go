@@ -3,6 +3,7 @@
 package javaclient
 
 import (
+	"maps"
 	"syscall"
 	"testing"
 	"time"
@@ -57,7 +58,8 @@ func TestDeduplicationOfAsyncRetryAtAnotherBroker(t *testing.T) {
 		topic, second := j.newTopic(1), *j.c
 		var err error
 		// A Broker stores a retry again if the first Broker is less durable, and rmqtest does not wait for the fsync.
-		keys := map[string]string{"duplicateWindowSeconds": "600", "flushDiskType": "ASYNC_FLUSH"}
+		keys := maps.Clone(withDeduplication.Broker)
+		keys["flushDiskType"] = "ASYNC_FLUSH"
 		second.Broker, err = j.c.AddMaster(target.InProc, "broker-b", keys)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, second.Broker.Stop()) })
