@@ -201,6 +201,10 @@ const (
 	StartScrub            int32 = 9470
 	GetScrubStatus        int32 = 9471
 	SkipUnreadableMessage int32 = 9475
+
+	UpdateNamespace int32 = 9476
+	DeleteNamespace int32 = 9477
+	GetNamespaces   int32 = 9478
 )
 
 // Response codes.
