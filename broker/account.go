@@ -26,7 +26,7 @@ import (
 type AccountSettings struct {
 	// Clients must sign their requests with the credentials of a user.
 	AuthenticationEnabled bool `conf:"authenticationEnabled,static"`
-	// Users need permissions for the topics and consumer groups that they access.
+	// Users need permissions to send, consume and read. Administration needs permissions even without this key.
 	AuthorizationEnabled bool `conf:"authorizationEnabled,static"`
 	// No request is rejected by authentication or authorization; the audit log only records those that would be.
 	AuthenticationDryRun bool `conf:"authenticationDryRun,static"`

@@ -15,6 +15,7 @@ import (
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -87,7 +88,7 @@ func TestPolicyEntryPrecedence(t *testing.T) {
 		if all := append(policies(custom, c.custom...), policies(byDefault, c.byDefault...)...); len(all) > 0 {
 			require.NoError(t, a.Grant("User:u", all))
 		}
-		require.Equal(t, c.why, a.get("u").rules.denyReason(c.need, netip.MustParseAddr("127.0.0.1")), "%v %v %v", c.custom, c.byDefault, c.need)
+		require.Equal(t, c.why, a.get("u").rules.denyReason(&target{Need: c.need}, netip.MustParseAddr("127.0.0.1")), "%v %v %v", c.custom, c.byDefault, c.need)
 	}
 }
 
@@ -154,14 +155,14 @@ func TestAllEntriesForOneResourceApply(t *testing.T) {
 	for range 2 { // a slave may forward a change that its master has already applied
 		require.NoError(t, a.Grant("User:u", both))
 		require.Equal(t, both, a.ACLs("", "")[0].Policies)
-		require.Equal(t, denied, a.get("u").rules.denyReason(protocol.Need{Resource: protocol.ResourceTopic, Name: "T", OneOf: protocol.Pub}, netip.Addr{}))
+		require.Equal(t, denied, a.get("u").rules.denyReason(&target{Need: remoting.OnTopic("T", protocol.Pub)}, netip.Addr{}))
 	}
 }
 
 func TestMalformedEntryInFileAllowsNothing(t *testing.T) {
 	for _, malformed := range []string{"deny Pub Topic:T", "Never Pub Topic:T", "Allow Pub Topic:T 10.0.0.*"} {
 		rs := newRules(&protocol.ACLInfo{Policies: policies(custom, malformed)})
-		require.NotEmpty(t, rs.denyReason(protocol.Need{Resource: protocol.ResourceTopic, Name: "T", OneOf: protocol.Pub}, netip.IPv6Loopback()), malformed)
+		require.NotEmpty(t, rs.denyReason(&target{Need: remoting.OnTopic("T", protocol.Pub)}, netip.IPv6Loopback()), malformed)
 	}
 }
 

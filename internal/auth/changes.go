@@ -26,6 +26,8 @@ var adminRequests = map[int32]func(body []byte) string{
 	protocol.DeleteSubscriptionGroup:              nil,
 	protocol.DeleteTopicInBrokerList:              rawBody,
 	protocol.DeleteSubscriptionGroupList:          rawBody,
+	protocol.UpdateNamespace:                      nil,
+	protocol.DeleteNamespace:                      nil,
 	protocol.UpdateAndGetGroupForbidden:           nil,
 	protocol.SetMessageRequestMode:                rawBody,
 	protocol.TriggerLiteDispatch:                  nil,

@@ -23,8 +23,10 @@ type Guard struct {
 	Plain    *Plain          // if set, these ACL 1.0 accounts are used instead of Accounts
 	Inner    remoting.Signer // this server's internal credentials; nil if it has none
 	Cluster  string          // name of this server's cluster; server-wide requests need a permission on it
-	// Authorize enables authorization. If false, any authenticated user may send any request.
+	// Authorize enables authorization. If false, an authenticated user needs permissions only for administration.
 	Authorize bool
+	// OwnerOf returns the namespace that owns a topic or group with a plain name, and whether it is declared. It may be nil.
+	OwnerOf func(r protocol.Resource, name string) (ns string, adopted bool)
 	// Unsigned lists the requests that skip authentication (authenticationWhitelist), Unasked those that skip
 	// authorization (authorizationWhitelist).
 	Unsigned, Unasked Whitelist
@@ -59,6 +61,9 @@ func AsItself(ctx context.Context) context.Context {
 // onBehalfOfField is the header field in which a Proxy names its client: the address, a space and the user. It requires
 // the signature of a Super user, and the request then has only the client's permissions. Java Brokers ignore it.
 const onBehalfOfField = "onBehalfOf"
+
+// namespaceField is the header field with a client's namespaceV2.
+const namespaceField = "ns"
 
 // needsBuffer is large enough for the permissions needed by any per-message request, so that checks do not allocate.
 type needsBuffer [8]protocol.Need
@@ -95,7 +100,7 @@ func (g *Guard) check(ctx context.Context, c *remoting.Call) error {
 	case !g.Unsigned.codes[req.Code]:
 		return err
 	}
-	if !g.Authorize || g.Unasked.codes[req.Code] {
+	if g.Unasked.codes[req.Code] || (!g.Authorize && (g.Unsigned.codes[req.Code] || !changesServer(req.Code))) {
 		g.recheckOnResume(c, by, nil)
 		return nil
 	}
@@ -104,14 +109,31 @@ func (g *Guard) check(ctx context.Context, c *remoting.Call) error {
 	}
 	buf := needsBuffers.Get().(*needsBuffer)
 	defer needsBuffers.Put(buf)
+	by.namespace, _ = req.Field(namespaceField)
 	needs, err := c.NeedsIn(buf[:])
 	if err == nil {
-		err = g.authorize(by.who, by.from, needs, subDenyWins(req.Code))
+		err = g.authorize(by, g.enforced(needs), subDenyWins(req.Code))
 	}
 	if err == nil {
 		g.recheckOnResume(c, by, needs)
 	}
 	return err
+}
+
+// clientActions are what producers, consumers and monitoring tools do. Any other action is administration.
+const clientActions = protocol.Pub | protocol.Sub | protocol.Get | protocol.List
+
+// changesServer reports whether a request may need more than clientActions: an admin request, or a replica's state.
+func changesServer(code int32) bool {
+	return Administers(code) || code == protocol.ExchangeBrokerHAInfo
+}
+
+// enforced returns the needs that a user must have: all of them or, without authorization, those of administration.
+func (g *Guard) enforced(needs []protocol.Need) []protocol.Need {
+	if g.Authorize {
+		return needs
+	}
+	return slices.DeleteFunc(slices.Clone(needs), func(n protocol.Need) bool { return n.OneOf&clientActions != 0 })
 }
 
 // subDenyWins reports whether an explicit Deny of the Sub action blocks a request even if another action would allow
@@ -125,6 +147,8 @@ type caller struct {
 	who   *account // the sender's account; nil if the sender is not authenticated
 	from  string
 	proxy *account // the Proxy's Super user, if a Proxy signed the request for its client; else nil
+
+	namespace string // the namespace that the request names
 }
 
 // senderOf authenticates a request received over a connection and returns its user and client address.
@@ -139,7 +163,7 @@ func (g *Guard) senderOf(req *protocol.Command, peer string) (caller, error) {
 	}
 	from, user, _ := strings.Cut(client, " ")
 	who, err := g.preAuthenticated(user)
-	return caller{who, from, signer}, err
+	return caller{who: who, from: from, proxy: signer}, err
 }
 
 // SignedBySuper reports whether a request is signed by a Super user, even if authentication is disabled.
@@ -241,7 +265,7 @@ func (g *Guard) CheckPermission(user, from string, needs ...protocol.Need) error
 	if err != nil {
 		return err
 	}
-	return g.authorize(who, from, needs, false)
+	return g.authorize(caller{who: who, from: from}, g.enforced(needs), false)
 }
 
 // MayDecide reports whether a producer may commit or roll back transactions of a topic, and therefore may receive
@@ -261,7 +285,8 @@ func (g *Guard) MayDecide(user, from, topic string) bool {
 }
 
 // authorize checks that an account has the needed permissions. The account is nil if authentication was skipped.
-func (g *Guard) authorize(who *account, from string, needs []protocol.Need, subDenyWins bool) error {
+func (g *Guard) authorize(by caller, needs []protocol.Need, subDenyWins bool) error {
+	who := by.who
 	switch {
 	case who != nil && who.plain != nil:
 		return authorizePlain(who, needs)
@@ -270,18 +295,23 @@ func (g *Guard) authorize(who *account, from string, needs []protocol.Need, subD
 	case who == nil:
 		return g.deny(missingUsername, diagnostics.DeniedAnonymous, "")
 	}
-	addr := addrOf(from)
+	addr := addrOf(by.from)
+	onNamespaces := len(who.rules.custom.namespaces)+len(who.rules.byDefault.namespaces) > 0
 	for _, need := range needs {
 		if need.Resource == protocol.ResourceCluster {
 			need.Name = g.Cluster
 		}
-		reason := who.rules.denyReason(need, addr)
-		if reason == "" && ((subDenyWins && who.rules.deniesSub(need, addr)) || who.rules.deniesPartOfAllTopics(need, addr)) {
+		t := target{Need: need}
+		if onNamespaces {
+			t = g.targetOf(need, by.namespace)
+		}
+		reason := who.rules.denyReason(&t, addr)
+		if reason == "" && ((subDenyWins && who.rules.deniesSub(&t, addr)) || who.rules.deniesPartOfAllTopics(&t, addr)) {
 			reason = denied
 		}
 		if reason != "" {
 			text := userSubject + who.user.Username + " has no permission to access " + need.Resource.String() + ":" + need.Name + " from " + addr.String() + ", " + reason
-			return &detailedError{denyNeed(text, who.rules.classify(need, addr), who, need), "needs " + need.String() + ": " + reason}
+			return &detailedError{denyNeed(text, who.rules.classify(&t, addr), who, need), "needs " + need.String() + ": " + reason}
 		}
 	}
 	return nil

@@ -164,7 +164,7 @@ func TestADenyOnOneTopicForbidsReadingAllTopics(t *testing.T) {
 			ACLs:  []protocol.ACLInfo{{Subject: "User:shop", Policies: policies(custom, "Allow Sub,Get,List Topic:*", extra)}},
 		}.Accounts()}
 		authorize := func(oneOf protocol.Actions) error {
-			return g.authorize(g.account("shop"), "10.0.0.1:5", []protocol.Need{remoting.OnTopic(protocol.EveryName, oneOf)}, false)
+			return g.authorize(caller{who: g.account("shop"), from: "10.0.0.1:5"}, []protocol.Need{remoting.OnTopic(protocol.EveryName, oneOf)}, false)
 		}
 		require.Equal(t, allowed, authorize(protocol.Sub|protocol.Get) == nil, extra)
 		require.NoError(t, authorize(protocol.List), extra)

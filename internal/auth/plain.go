@@ -66,9 +66,6 @@ func (g *Guard) account(name string) *account {
 	return g.Accounts.get(name)
 }
 
-// whitelistActions are the actions that the IP whitelist allows: client operations, and reads by slaves and exporters.
-const whitelistActions = protocol.Pub | protocol.Sub | protocol.Get | protocol.List
-
 func isAccountRequest(code int32) bool {
 	return code >= protocol.UpdateAndCreateAclConfig && code <= protocol.GetBrokerClusterAclConfig || code >= protocol.AuthCreateUser && code <= protocol.AuthListAcl
 }
@@ -83,7 +80,7 @@ func (g *Guard) checkPlain(ctx context.Context, c *remoting.Call) error {
 	whitelisted := g.Plain.Rules().IsWhite(addrOf(c.RemoteAddr()), claimed)
 	if whitelisted && !isAccountRequest(req.Code) && !Administers(req.Code) {
 		needs, err := c.Needs()
-		if err != nil || !slices.ContainsFunc(needs, func(n protocol.Need) bool { return n.OneOf&whitelistActions == 0 }) {
+		if err != nil || !slices.ContainsFunc(needs, func(n protocol.Need) bool { return n.OneOf&clientActions == 0 }) {
 			c.SetExempt()
 			if who, _ := g.signerOf(req); who != nil { // a signature is optional, but selects the account's rate limits
 				c.SetUser(who.user.Username)

@@ -17,11 +17,11 @@ import (
 	"rocketd/protocol/message"
 )
 
-// kinds are the resource types of policy entries. No request needs a permission on a Namespace.
+// kinds are the resource types of policy entries.
 var kinds = []struct {
 	name string
 	is   protocol.Resource
-}{{"Topic", protocol.ResourceTopic}, {"Group", protocol.ResourceGroup}, {"Cluster", protocol.ResourceCluster}, {"Namespace", 0}}
+}{{"Topic", protocol.ResourceTopic}, {"Group", protocol.ResourceGroup}, {"Cluster", protocol.ResourceCluster}, {"Namespace", resourceNamespace}}
 
 const (
 	everything = "*"
@@ -147,8 +147,9 @@ func (r *rule) matches(on protocol.Resource, name string, action protocol.Action
 // ruleSet holds the rules of one policy type in order of precedence. Exact names are found by map lookup, so decisions
 // need no cache even with thousands of entries.
 type ruleSet struct {
-	exact    map[string][]rule
-	wildcard []rule
+	exact      map[string][]rule
+	wildcard   []rule
+	namespaces []rule
 }
 
 func newRuleSet(all []rule) ruleSet {
@@ -156,9 +157,12 @@ func newRuleSet(all []rule) ruleSet {
 	slices.SortStableFunc(all, func(a, b rule) int { return cmp.Or(a.on.compare(b.on), denyFirst[a.deny]-denyFirst[b.deny]) })
 	set := ruleSet{exact: map[string][]rule{}}
 	for _, r := range all {
-		if r.on.all || r.on.prefix {
+		switch {
+		case r.on.kind == resourceNamespace:
+			set.namespaces = append(set.namespaces, r)
+		case r.on.all || r.on.prefix:
 			set.wildcard = append(set.wildcard, r)
-		} else {
+		default:
 			set.exact[r.on.name] = append(set.exact[r.on.name], r)
 		}
 	}
@@ -166,7 +170,17 @@ func newRuleSet(all []rule) ruleSet {
 }
 
 // first returns the matching rule with the highest precedence, or nil.
-func (s *ruleSet) first(need protocol.Need, action protocol.Actions, from netip.Addr) *rule {
+func (s *ruleSet) first(need *target, action protocol.Actions, from netip.Addr) *rule {
+	byName := s.firstByName(need, action, from)
+	for i := range s.namespaces {
+		if r := &s.namespaces[i]; r.covers(need, action, from) {
+			return prevailing(byName, r)
+		}
+	}
+	return byName
+}
+
+func (s *ruleSet) firstByName(need *target, action protocol.Actions, from netip.Addr) *rule {
 	for _, list := range [...][]rule{s.exact[need.Name], s.wildcard} {
 		for i := range list {
 			if list[i].matches(need.Resource, need.Name, action, from) {
@@ -200,7 +214,7 @@ const (
 )
 
 // denyReason returns why need is denied, or "" if at least one of its actions is allowed.
-func (rs *rules) denyReason(need protocol.Need, from netip.Addr) (reason string) {
+func (rs *rules) denyReason(need *target, from netip.Addr) (reason string) {
 	reason = noPolicy
 	for action := protocol.Actions(1); action <= need.OneOf; action <<= 1 {
 		if need.OneOf&action == 0 {
@@ -218,12 +232,15 @@ func (rs *rules) denyReason(need protocol.Need, from netip.Addr) (reason string)
 }
 
 // classify returns the reason for which a request with this need was denied, for mqadmin doctor.
-func (rs *rules) classify(need protocol.Need, from netip.Addr) string {
+func (rs *rules) classify(need *target, from netip.Addr) string {
 	const maxTries = 16 // each try scans the wildcard rules
 	reason, tries := rs.denyReason(need, from), 0
-	for _, list := range [...][]rule{rs.custom.exact[need.Name], rs.custom.wildcard, rs.byDefault.exact[need.Name], rs.byDefault.wildcard} {
+	for _, list := range [...][]rule{
+		rs.custom.exact[need.Name], rs.custom.wildcard, rs.custom.namespaces, rs.byDefault.exact[need.Name], rs.byDefault.wildcard, rs.byDefault.namespaces,
+	} {
 		for _, r := range list {
-			if reason == "" || len(r.sources) == 0 || !r.on.matches(need.Resource, need.Name) || tries == maxTries {
+			applies := r.on.matches(need.Resource, need.Name) || r.on.matches(resourceNamespace, need.within)
+			if reason == "" || len(r.sources) == 0 || !applies || tries == maxTries {
 				continue
 			}
 			other := r.sources[0].Addr()
@@ -244,13 +261,13 @@ func (rs *rules) classify(need protocol.Need, from netip.Addr) string {
 // first returns the rule with the highest precedence that matches any of the actions, or nil.
 // A rule that denies a parent topic also denies the light queues of its lite topics. It ranks below the rules for those
 // queues, and above more general ones.
-func (rs *rules) first(need protocol.Need, actions protocol.Actions, from netip.Addr) *rule {
-	own, ownIsCustom := rs.firstByName(need, actions, from)
+func (rs *rules) first(need *target, actions protocol.Actions, from netip.Addr) *rule {
+	own, ownIsCustom := rs.firstOfType(need, actions, from)
 	parent, isLite := message.LiteParent(need.Name)
 	if !isLite || need.Resource != protocol.ResourceTopic || own == nil || own.deny {
 		return own
 	}
-	inherited, inheritedIsCustom := rs.firstByName(protocol.Need{Resource: need.Resource, Name: parent}, actions, from)
+	inherited, inheritedIsCustom := rs.firstOfType(&target{Need: protocol.Need{Resource: need.Resource, Name: parent}}, actions, from)
 	if inherited == nil || !inherited.deny || inherited.on.matches(need.Resource, need.Name) { // own outranks a rule that matches both
 		return own
 	}
@@ -260,7 +277,7 @@ func (rs *rules) first(need protocol.Need, actions protocol.Actions, from netip.
 	return inherited
 }
 
-func (rs *rules) firstByName(need protocol.Need, actions protocol.Actions, from netip.Addr) (first *rule, isCustom bool) {
+func (rs *rules) firstOfType(need *target, actions protocol.Actions, from netip.Addr) (first *rule, isCustom bool) {
 	if first := rs.custom.first(need, actions, from); first != nil {
 		return first, true
 	}
@@ -269,21 +286,22 @@ func (rs *rules) firstByName(need protocol.Need, actions protocol.Actions, from 
 
 // deniesSub reports whether a policy denies the Sub action, and no more specific entry allows another sufficient
 // action.
-func (rs *rules) deniesSub(need protocol.Need, from netip.Addr) bool {
+func (rs *rules) deniesSub(need *target, from netip.Addr) bool {
 	sub := rs.first(need, need.OneOf&protocol.Sub, from)
 	return sub != nil && sub.deny && rs.first(need, need.OneOf, from).deny
 }
 
 // deniesPartOfAllTopics reports whether need covers the messages of all topics, and an entry denies reading some of them.
-func (rs *rules) deniesPartOfAllTopics(need protocol.Need, from netip.Addr) bool {
+func (rs *rules) deniesPartOfAllTopics(need *target, from netip.Addr) bool {
 	if need.Name != protocol.EveryName || need.Resource != protocol.ResourceTopic || need.OneOf&protocol.Sub == 0 {
 		return false
 	}
 	denies := func(r rule) bool {
-		return r.deny && r.on.name != "" && r.matches(need.Resource, r.on.name, need.OneOf, from)
+		onSomeTopics := r.on.kind == resourceNamespace || (r.on.kind == need.Resource && r.on.name != "")
+		return r.deny && onSomeTopics && r.matches(r.on.kind, r.on.name, need.OneOf, from)
 	}
 	for _, set := range [...]*ruleSet{&rs.custom, &rs.byDefault} {
-		for _, list := range append(slices.Collect(maps.Values(set.exact)), set.wildcard) {
+		for _, list := range append(slices.Collect(maps.Values(set.exact)), set.wildcard, set.namespaces) {
 			if slices.ContainsFunc(list, denies) {
 				return true
 			}

@@ -19,6 +19,7 @@ func (g *Guard) recheckOnResume(c *remoting.Call, by caller, needs []protocol.Ne
 	}
 	// Clone the strings: they point into the request's header, which a suspended long poll must not keep in memory.
 	p := &longPoll{guard: g, by: by, needs: make([]protocol.Need, len(needs)), code: c.Request().Code}
+	p.by.namespace = strings.Clone(by.namespace)
 	if by.proxy != nil {
 		p.by.from = strings.Clone(by.from)
 	}
@@ -46,7 +47,7 @@ func (p *longPoll) recheck() error {
 		}
 	}
 	if err == nil && who != p.by.who {
-		err = g.authorize(who, p.by.from, p.needs, false)
+		err = g.authorize(caller{who: who, from: p.by.from, namespace: p.by.namespace}, p.needs, false)
 	}
 	if err == nil || g.Audit == nil {
 		return err

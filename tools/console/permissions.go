@@ -96,7 +96,7 @@ func needsOf(req *protocol.Command) (needs []protocol.Need) {
 // authorize returns an error if the user lacks one of the permissions.
 func (c *Console) authorize(account *viewer, needs ...protocol.Need) error {
 	guard := c.deps.Broker.Guard()
-	if guard == nil || !guard.Authorize {
+	if guard == nil {
 		return nil
 	}
 	err := guard.CheckPermission(account.name, account.addr, needs...)
