@@ -98,6 +98,9 @@ type Call struct {
 	readNs       int64               // when the request was read, on the connection's clock
 	lost         bool                // the response was dropped because the connection had closed
 
+	translation *Translation // nil unless the Mux's translator has returned one
+	translating translationState
+
 	reserved atomic.Int64 // bytes reserved in the memory budget until the call completes or is parked
 
 	resp       protocol.Command
@@ -143,6 +146,7 @@ func (c *Call) begin(r *route) {
 	c.resp, c.meter = protocol.Command{Code: protocol.Success}, nil
 	c.attachment, c.Note, c.continuation, c.recheck = nil, nil, nil, nil
 	c.held, c.intercepted, c.lost, c.claimed, c.rejected = 0, false, false, false, false
+	c.translation, c.translating = nil, untranslated
 	c.state.Store(callOpen)
 }
 
@@ -152,7 +156,7 @@ func (c *Call) recycle() {
 	clear(c.fields[:cap(c.fields)])
 	c.req, c.resp = protocol.Command{}, protocol.Command{}
 	c.ctx, c.mux, c.peer, c.sink, c.route, c.Note, c.continuation = nil, nil, nil, nil, nil, nil, nil
-	c.recheck = nil
+	c.recheck, c.translation, c.translating = nil, nil, untranslated
 	calls.Put(c)
 }
 
@@ -160,7 +164,12 @@ func (c *Call) recycle() {
 func (c *Call) Inline() bool { return c.inline }
 
 // Peer returns the sender of the request. It is nil if the caller of Mux.Handle passed none.
-func (c *Call) Peer() Peer { return c.peer }
+func (c *Call) Peer() Peer {
+	if c.Translated() {
+		return c.translation.Peer
+	}
+	return c.peer
+}
 
 // RemoteAddr is the peer's address as text, empty without a peer.
 func (c *Call) RemoteAddr() string {
@@ -185,9 +194,9 @@ func (c *Call) PeerID() uint64 {
 	return c.peer.ID()
 }
 
-// Request returns the request as received. It is valid until the handler returns, or until the response if the call is
-// parked, has left the reader or is on a lane that is not inline. Its strings may be retained, its body may not. A
-// parked call may have lost its body, and a parked long poll its fields too.
+// Request returns the request as received, or its Translation. It is valid until the handler returns, or until the response
+// if the call is parked, has left the reader or is on a lane that is not inline. Its strings may be retained, its body may
+// not. A parked call may have lost its body, and a parked long poll its fields too.
 func (c *Call) Request() *protocol.Command { return &c.req }
 
 // SetStatus sets the response code and remark that are sent with the handler's header.
@@ -419,6 +428,9 @@ func (c *Call) putHeader(header any, err error) error {
 
 // respond passes the response to the sink. The caller must have set the state to callDone, to exclude other responders.
 func (c *Call) respond(err error, late, parked bool) {
+	if err == nil && c.Translated() {
+		err = c.translateResponse(parked)
+	}
 	if err != nil {
 		c.fail(err)
 	}

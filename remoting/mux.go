@@ -38,6 +38,7 @@ const (
 type Mux struct {
 	log          zerolog.Logger
 	interceptors []func(ctx context.Context, c *Call) error
+	translator   func(c *Call) (*Translation, error) // may be nil
 	direct       [directCodes]*route
 	sparse       map[int32]*route
 	unsupported  map[int32]string // by request code: the explanation of why it is not supported
@@ -179,9 +180,13 @@ func (m *Mux) invoke(ctx context.Context, c *Call) (err error) {
 	if !c.intercepted {
 		for _, f := range m.interceptors {
 			if err := f(ctx, c); err != nil {
+				if err == OffReader { //nolint:errorlint // never wrapped
+					c.endInterception(true)
+				}
 				return err
 			}
 		}
+		c.endInterception(false)
 		c.intercepted = true
 	}
 	return c.route.run(ctx, c)

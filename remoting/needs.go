@@ -31,6 +31,12 @@ func (c *Call) NeedsIn(buf []protocol.Need) ([]protocol.Need, error) {
 	if c.route.needRules == nil {
 		return nil, fmt.Errorf("remoting: the table of requests does not say what %s needs", c.route.name)
 	}
+	if !c.intercepted && !c.Translated() { // permissions refer to the names that the handler will see
+		if err := Translate(c.ctx, c); err != nil {
+			return nil, err
+		}
+		defer c.revertTranslation()
+	}
 	for _, add := range c.route.needRules {
 		var err error
 		if needs, err = add(c, needs); err != nil {
