@@ -45,6 +45,10 @@ type ServerConfig struct {
 	// IP addresses and networks, separated by `;`, of load balancers that may pass the client's address with the PROXY
 	// protocol.
 	ProxyProtocolTrustedAddresses string `conf:"proxyProtocolTrustedAddresses,static"`
+	// IP addresses and networks, separated by `;`, that are served besides this host and the private networks
+	// ([networking.md](networking.md#trusted-networks)). `all` serves every address, and `only` drops the private
+	// networks. If empty, a port that authenticates its clients serves every address.
+	TrustedNetworks string `conf:"trustedNetworks,static"`
 	// Maximum request size in bytes. A larger request closes the connection. `-Dcom.rocketmq.remoting.frameMaxLength`
 	// also sets it.
 	MaxFrameBytes int32 `conf:"serverMaxFrameBytes,static"`
@@ -74,6 +78,11 @@ type ServerConfig struct {
 	// TLS configures connections of clients that use TLS. If it is nil, such connections are closed.
 	TLS *certs.Server
 
+	// Trust applies TrustedNetworks on all ports of a server. If nil, ApplyConnLimits creates one that knows no other servers.
+	Trust *Trust
+	// Authenticated means that the client ports authenticate every client.
+	Authenticated bool
+
 	// ConnLimiter may be shared by several ports. If nil, the server creates its own limiter.
 	ConnLimiter *ConnLimiter
 }
@@ -98,7 +107,8 @@ func DefaultServerConfig() ServerConfig {
 // Validate returns an error that names each key with an invalid value.
 func (c *ServerConfig) Validate() error {
 	_, err := c.connLimits()
-	errs := []error{err}
+	_, trustErr := NewTrust(c.TrustedNetworks)
+	errs := []error{err, trustErr}
 	positive := func(key string, v int64) {
 		if v <= 0 {
 			errs = append(errs, fmt.Errorf("%s must be positive, not %d", key, v))

@@ -23,13 +23,16 @@ type ConnLimiter struct {
 	rejected atomic.Uint64
 
 	mu        sync.Mutex
-	total     int32
+	total     int32 // without the untrusted connections, so that they cannot displace others
+	untrusted int32
 	byAddress map[netip.Addr]int32
 }
 
 type connLimits struct {
 	max, maxPerAddress   int32
 	unlimited, balancers Networks
+	trust                *Trust
+	authenticated        bool
 }
 
 func (c *ServerConfig) connLimits() (*connLimits, error) {
@@ -39,13 +42,16 @@ func (c *ServerConfig) connLimits() (*connLimits, error) {
 	if c.MaxConnectionsPerAddress < 0 {
 		err = errors.Join(err, fmt.Errorf("serverMaxConnectionsPerAddress must be 0 or more, not %d", c.MaxConnectionsPerAddress))
 	}
-	return &connLimits{c.MaxConnections, c.MaxConnectionsPerAddress, unlimited, balancers}, err
+	return &connLimits{c.MaxConnections, c.MaxConnectionsPerAddress, unlimited, balancers, c.Trust, c.Authenticated}, err
 }
 
 // ApplyConnLimits applies the connection limits to c.ConnLimiter, creating the limiter if needed. Open connections stay open.
 func (c *ServerConfig) ApplyConnLimits() {
 	if c.ConnLimiter == nil {
 		c.ConnLimiter = &ConnLimiter{byAddress: map[netip.Addr]int32{}}
+	}
+	if c.Trust == nil {
+		c.Trust, _ = NewTrust(c.TrustedNetworks) // the configuration was validated before
 	}
 	rules, _ := c.connLimits() // the configuration was validated before, so this cannot fail
 	c.ConnLimiter.rules.Store(rules)
@@ -61,6 +67,8 @@ type ConnSlot struct {
 	limiter   *ConnLimiter
 	counted   netip.Addr // address for the per-address limit; unset until a load balancer sends it
 	forwarded bool       // the connection began with a PROXY protocol header from a trusted load balancer
+	checked   bool       // Identify has run
+	untrusted error      // the error for a client outside the trusted networks
 }
 
 // Acquire takes a slot for a newly accepted connection without blocking. On success the caller must call Release.
@@ -95,12 +103,40 @@ func (p *ConnSlot) count(addr netip.Addr) error {
 }
 
 // Identify reads the PROXY protocol header of a trusted load balancer, within the deadline of nc, and applies the
-// per-address limit to the client. It reads nothing from other peers. If there is no header, it returns the client's
-// bytes that it has consumed.
+// per-address limit and trustedNetworks to the client. It reads nothing from other peers. If there is no header, it
+// returns the client's bytes that it has consumed. The caller must then consult Untrusted. An error that wraps
+// ErrUntrusted means that too many untrusted clients are connected.
 func (p *ConnSlot) Identify(nc net.Conn) (first []byte, err error) {
-	if p.counted.IsValid() {
+	if p.checked {
 		return nil, nil
 	}
+	p.checked = true
+	if !p.counted.IsValid() {
+		if first, err = p.identifyForwarded(nc); err != nil {
+			return nil, err
+		}
+	}
+	d, rules := p.limiter, p.limiter.rules.Load()
+	untrusted := rules.trust.Check(p.Remote, rules.authenticated)
+	if untrusted == nil {
+		return first, nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.untrusted >= maxUntrustedConns {
+		return nil, untrusted
+	}
+	d.total--
+	d.untrusted++
+	p.untrusted = untrusted
+	return first, nil
+}
+
+// Untrusted returns nil if the client may be served. Otherwise the client may only get this error, and must be
+// disconnected after UntrustedLifetime.
+func (p *ConnSlot) Untrusted() error { return p.untrusted }
+
+func (p *ConnSlot) identifyForwarded(nc net.Conn) (first []byte, err error) {
 	client, first, err := readForwarded(nc)
 	if err != nil {
 		return nil, err
@@ -129,7 +165,11 @@ func (p *ConnSlot) Release() {
 	d := p.limiter
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.total--
+	if p.untrusted != nil {
+		d.untrusted--
+	} else {
+		d.total--
+	}
 	if d.byAddress[p.counted]--; d.byAddress[p.counted] <= 0 {
 		delete(d.byAddress, p.counted)
 	}

@@ -42,6 +42,7 @@ type limiterFixture struct {
 func newLimiterFixture(t *testing.T, change func(*ServerConfig)) *limiterFixture {
 	p := &limiterFixture{newFixture(t, func(_ *fixture, c *ServerConfig) {
 		c.ProxyProtocolTrustedAddresses = "10.0.0.0/24;127.0.0.1"
+		c.TrustedNetworks = "203.0.113.0/24;2001:db8::/64"
 		c.TLS = (&certs.TLSConfig{TLSTestModeEnable: true}).TLSServer(zerolog.Nop())
 		change(c)
 	}), newMonitor()}
@@ -51,6 +52,7 @@ func newLimiterFixture(t *testing.T, change func(*ServerConfig)) *limiterFixture
 	t.Cleanup(func() {
 		p.awaitOpen(0)
 		require.Zero(t, p.server.cfg.ConnLimiter.total)
+		require.Zero(t, p.server.cfg.ConnLimiter.untrusted)
 		require.Empty(t, p.server.cfg.ConnLimiter.byAddress)
 	})
 	return p

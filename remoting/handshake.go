@@ -24,12 +24,24 @@ const (
 )
 
 // handshake waits for the first bytes of a connection and returns the conn to serve. It closes the socket and returns
-// nil if the protocol is not allowed, or the client times out or disconnects.
+// nil if the address or the protocol is not allowed, or the client times out or disconnects.
 func (s *Server) handshake(nc net.Conn, slot *ConnSlot, w *monitor) *conn {
 	first := getBlock(minBlock)
 	_ = nc.SetDeadline(time.Now().Add(s.limits.idle)) // if this fails, so does the read
 	unhook := context.AfterFunc(w.open, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	consumed, err := slot.Identify(nc)
+	if errors.Is(err, ErrUntrusted) {
+		unhook()
+		s.reject(nc, slot.Remote, diagnostics.CauseUntrusted, UntrustedReason, nil)
+		_ = nc.Close() // without lingering, which would hold the connection
+		return nil
+	}
+	if slot.Untrusted() != nil {
+		_ = nc.SetDeadline(time.Now().Add(UntrustedLifetime)) // if this fails, so does the read
+		if w.open.Err() != nil {                              // keep the deadline of a shutdown
+			_ = nc.SetDeadline(time.Unix(1, 0))
+		}
+	}
 	n := copy(first.b, consumed)
 	if n == 0 && err == nil {
 		n, err = nc.Read(first.b)
@@ -73,6 +85,11 @@ func (s *Server) handshake(nc net.Conn, slot *ConnSlot, w *monitor) *conn {
 		s.reject(nc, slot.Remote, cause, reason, detail)
 		CloseGracefully(nc) // so that the client can read a TLS alert
 		return nil
+	case slot.Untrusted() != nil:
+		if n > 0 && inTime { // a TCP health check sends nothing, and is not recorded
+			s.rejectUntrusted(over, first.b[:n], slot, w)
+			return nil
+		}
 	case n > 0 && inTime && nc.SetDeadline(time.Time{}) == nil:
 		if c := newConn(s.shared, over, slot, w); c != nil {
 			c.in.block, c.handshakeBytes = first, n

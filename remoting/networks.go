@@ -6,9 +6,11 @@ package remoting
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Networks is a list of IP prefixes; a single address is a full-length prefix.
@@ -16,7 +18,7 @@ type Networks []netip.Prefix
 
 // ParseNetworks parses a list such as 10.0.0.7;192.168.0.0/16. Commas and spaces also separate. key is used in errors.
 func ParseNetworks(key, list string) (all Networks, err error) {
-	for text := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ';' || r == ',' || r == ' ' }) {
+	for text := range splitList(list) {
 		network, err := ParseNetwork(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
@@ -24,6 +26,10 @@ func ParseNetworks(key, list string) (all Networks, err error) {
 		all = append(all, network)
 	}
 	return all, nil
+}
+
+func splitList(list string) iter.Seq[string] {
+	return strings.FieldsFuncSeq(list, func(r rune) bool { return r == ';' || r == ',' || unicode.IsSpace(r) })
 }
 
 // ParseNetwork parses an IP address or a CIDR prefix.

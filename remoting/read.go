@@ -169,9 +169,9 @@ func plausible(b []byte, size int64) bool {
 	return b[0] <= byte(protocol.SerializeBinary) && header <= size-wordBytes
 }
 
-// reject records why a connection is closed, or logs it on a client. The peer gets no response.
+// reject records why a connection is closed, or logs it on a client. It sends no response.
 func (s *shared) reject(nc net.Conn, peer, cause, reason string, detail error) {
-	if cause != diagnostics.CauseConnLimit && cause != diagnostics.CauseTimeout {
+	if cause != diagnostics.CauseConnLimit && cause != diagnostics.CauseTimeout && cause != diagnostics.CauseUntrusted {
 		s.counts.badFrames.Add(1)
 	}
 	if s.rejections == nil {

@@ -17,7 +17,7 @@ var securityKeys = []string{
 	"authenticationEnabled", "authorizationEnabled", "aclEnable", "enableACL", "namesrvAuthenticationEnabled",
 	"tls.server.mode", "tls.server.authClient", "tls.server.need.client.auth", "tls.server.trustCertPath",
 	"tls.client.authServer", "tls.client.trustCertPath", "tls.test.mode.enable", "tls.config.file",
-	"innerLinkMode", "httpsOnly", "metricsCredentials", "consoleUsersFile", "bindAddress", "brokerConfigPath",
+	"innerLinkMode", "httpsOnly", "metricsCredentials", "consoleUsersFile", "bindAddress", "brokerConfigPath", "trustedNetworks",
 }
 
 // securityOptions refine what securityKeys enable. A typo in one of them is only a warning.

@@ -201,6 +201,7 @@ const (
 	CauseOther       = "other"       // only the remark tells the cause
 
 	CauseConnLimit     = "connection-limit"
+	CauseUntrusted     = "untrusted-network"
 	CauseTimeout       = "timeout"
 	CauseFrameSize     = "frame-size"
 	CauseMalformed     = "malformed" // an invalid frame, or an unknown protocol
@@ -220,7 +221,7 @@ var causes = []string{
 	CauseACL, CausePermission, CauseNoTopic, CauseNoGroup, CauseInvalid, CauseDiskFull, CauseReplicas, CauseFlush, CauseRateLimit, CauseBusy,
 	CauseUnavailable, CauseUnsupported, CauseReceipt, CauseLocked, CauseDuplicate, CauseOther, CauseConnLimit, CauseTimeout, CauseFrameSize,
 	CauseMalformed, CauseGRPC, CauseHTTP, CauseRemoting, CauseProxyProtocol, CauseTLSRequired, CauseTLSDisabled, CauseTLSHandshake,
-	CauseCertificate, CausePeer,
+	CauseCertificate, CausePeer, CauseUntrusted,
 }
 
 // Failures compares a consumer group's recent failed deliveries with all its recent deliveries.
