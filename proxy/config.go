@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
 	"rocketd/internal/base/certs"
@@ -124,14 +123,17 @@ type Config struct {
 
 	web.ExporterConfig
 
-	// Test mode: serve TLS with a self-signed certificate that is generated at each start.
+	// Test mode: serve TLS with a self-signed certificate that is generated at each start. The default is `false` if
+	// `tlsCertPath`, `tlsKeyPath` or `tls.server.certPath` is set.
 	TLSTestModeEnable bool `conf:"tlsTestModeEnable,static"`
-	// Path of the private key, used with `tlsTestModeEnable=false`.
+	// Path of the private key. If empty, `tls.server.keyPath`.
 	TLSKeyPath string `conf:"tlsKeyPath,static"`
 	// Password of the private key, if the key is encrypted.
 	TLSKeyPassword string `conf:"tlsKeyPassword,static"`
-	// Path of the certificate, used with `tlsTestModeEnable=false`.
+	// Path of the certificate. If empty, `tls.server.certPath`.
 	TLSCertPath string `conf:"tlsCertPath,static"`
+
+	setsTLSTestMode bool // the user has set tlsTestModeEnable
 
 	// Cluster mode: maximum number of open connections. A Proxy in a Broker's process uses the value in broker.conf.
 	MaxConnections int32 `conf:"serverMaxConnections,static"`
@@ -218,7 +220,7 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("defaultInvisibleTimeMills=%d: more than renewAheadTimeMillis and renewSchedulePeriodMillis together is needed", c.DefaultInvisibleTimeMs)
 	case c.MaxLiteTopicSize < 0:
 		return fmt.Errorf("maxLiteTopicSize=%d: a positive number is needed", c.MaxLiteTopicSize)
-	case !c.TLSTestModeEnable && (c.TLSKeyPath == "" || c.TLSCertPath == ""):
+	case !c.TLSTestModeEnable && (c.TLSKeyPath == "" || c.TLSCertPath == "") && !c.usesServerCertificate():
 		return errors.New("tlsTestModeEnable=false needs tlsKeyPath and tlsCertPath")
 	}
 	_, _, err := c.accessAddr()
@@ -251,24 +253,4 @@ func (c *Config) connLimiter() (*remoting.ConnLimiter, error) {
 	}
 	server.ApplyConnLimits()
 	return server.ConnLimiter, nil
-}
-
-// tlsServer returns the TLS settings of the gRPC ports, or nil if TLS is disabled.
-func (c *Config) tlsServer(log zerolog.Logger) (server *certs.Server, err error) {
-	if strings.EqualFold(c.TLS.TLSServerMode, certs.Disabled) {
-		return nil, nil
-	}
-	var files *certs.Files
-	if !c.TLSTestModeEnable {
-		files = &certs.Files{
-			Key: certs.Setting{Key: "tlsKeyPath", Value: c.TLSKeyPath}, Cert: certs.Setting{Key: "tlsCertPath", Value: c.TLSCertPath},
-			Password: certs.Setting{Key: "tlsKeyPassword", Value: c.TLSKeyPassword},
-		}
-	}
-	server = c.TLS.ServerOf(files, log, "h2")
-	server.Only = strings.EqualFold(c.TLS.TLSServerMode, certs.Enforcing)
-	if files != nil {
-		_, err = server.Config()
-	}
-	return server, err
 }

@@ -87,7 +87,7 @@ func (c *Config) LoadFile(path string) (report LoadReport, err error) {
 		}
 	}
 	if c.TLSTestModeEnable && (c.TLSKeyPath != "" || c.TLSCertPath != "") {
-		report.Warnings = append(report.Warnings, path+": tlsKeyPath and tlsCertPath have no effect without tlsTestModeEnable=false")
+		report.Warnings = append(report.Warnings, path+": tlsKeyPath and tlsCertPath have no effect with tlsTestModeEnable=true")
 	}
 	slices.Sort(report.Ignored)
 	report.Ignored = slices.Compact(report.Ignored)

@@ -70,16 +70,16 @@ func TestConfigSyntaxThatJavaAccepts(t *testing.T) {
 
 func TestConfigWarnings(t *testing.T) {
 	for text, want := range map[string]string{
-		`{~"grpcServerPrt":1}`:                    ":2: unknown key grpcServerPrt, did you mean grpcServerPort?",
-		`{"grpcTlsKeyPath":"k"}`:                  "grpcTlsKeyPath has no effect: it was renamed to tlsKeyPath",
-		`{"tlsKeyPath":"k"}`:                      "no effect without tlsTestModeEnable=false",
-		`{"metricCollectorMode":"on"}`:            "metricCollectorMode has no effect",
-		`{"maxMessageSize":null}`:                 "the default is used",
-		`{"grpcServerPort":1,"grpcServerPort":2}`: "grpcServerPort is set again below",
-		`{"authenticationEnable":false}`:          "did you mean authenticationEnabled?",
-		`{"secretKey:hunter2":1}`:                 "unknown key ******",
-		`{"aclEnable":true}`:                      "taken as enableACL=true",
-		`{"enableAcl":true}`:                      "taken as enableACL=true",
+		`{~"grpcServerPrt":1}`:                     ":2: unknown key grpcServerPrt, did you mean grpcServerPort?",
+		`{"grpcTlsKeyPath":"k"}`:                   "grpcTlsKeyPath has no effect: it was renamed to tlsKeyPath",
+		`{"tlsKeyPath":"k","tlsTestModeEnable":1}`: "no effect with tlsTestModeEnable=true",
+		`{"metricCollectorMode":"on"}`:             "metricCollectorMode has no effect",
+		`{"maxMessageSize":null}`:                  "the default is used",
+		`{"grpcServerPort":1,"grpcServerPort":2}`:  "grpcServerPort is set again below",
+		`{"authenticationEnable":false}`:           "did you mean authenticationEnabled?",
+		`{"secretKey:hunter2":1}`:                  "unknown key ******",
+		`{"aclEnable":true}`:                       "taken as enableACL=true",
+		`{"enableAcl":true}`:                       "taken as enableACL=true",
 	} {
 		cfg, report, err := loadJSON(t, text)
 		require.NoError(t, err, text)

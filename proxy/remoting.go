@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"rocketd/internal/base/certs"
 	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
@@ -68,8 +69,8 @@ func (s *Server) acceptRemoting(nc net.Conn, slot *remoting.ConnSlot, isTLS bool
 	switch {
 	case s.relay == nil || int32(remoting.AddrPort(nc.LocalAddr().String()).Port()) != s.cfg.RemotingListenPort:
 		return transport.ErrRemotingClient
-	case isTLS && s.cfg.TLS.RequiresCertificates():
-		return errors.New("tls.server.need.client.auth=require: the Proxy does not verify client certificates, so it rejects remoting clients that use TLS")
+	case isTLS && s.cfg.TLS.RequiresCertificates() && !certs.HasPeerCertificate(nc):
+		return errors.New("tls.server.need.client.auth=require: the remoting client has presented no certificate")
 	}
 	s.relay.Accept(nc, slot)
 	return nil

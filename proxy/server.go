@@ -110,7 +110,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	tls, err := cfg.tlsServer(deps.Log)
+	tls, err := cfg.tlsServer(&deps)
 	if err != nil {
 		return nil, err
 	}

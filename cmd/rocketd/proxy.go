@@ -182,6 +182,7 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.AccessConfig, b.Config())
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.ExporterConfig, b.Config())
 	cfg.TLS, cfg.ConnLimiter = b.Config().TLSConfig, b.Config().ConnLimiter
+	cfg.AuthenticationDryRun = b.Config().AuthenticationDryRun
 	if cfg.MaxConnections != defaultProxyConfig().MaxConnections || cfg.MaxConnectionsPerAddress != 0 || cfg.ProxyProtocolTrustedAddresses != "" {
 		p.warn("serverMaxConnections, serverMaxConnectionsPerAddress and proxyProtocolTrustedAddresses in rmq-proxy.json have no effect: set them in broker.conf")
 	}
@@ -204,9 +205,6 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 func (p *process) startProxy(g *run.Group, cfg *proxyConfig, deps proxy.Deps, w *web.Server, host string, ready <-chan struct{}) error {
 	if len(cfg.report.Ignored) > 0 {
 		p.log.Info().Strs("keys", cfg.report.Ignored).Msg("ignored in rmq-proxy.json: keys that have no effect in rocketd")
-	}
-	if cfg.TLS.RequiresCertificates() {
-		p.warn("tls.server.need.client.auth=require: the gRPC port does not request a client certificate, as in Apache RocketMQ")
 	}
 	deps.Clock, deps.Log = clockwork.NewRealClock(), p.log.With().Str("part", "proxy").Logger()
 	p.logProxyLimits(&cfg.Config)

@@ -60,7 +60,7 @@ func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 		file.TLSKeyPath = cmp.Or(file.TLSKeyPath, findInProxyHome("conf/tls/rocketmq.key"))
 		file.TLSCertPath = cmp.Or(file.TLSCertPath, findInProxyHome("conf/tls/rocketmq.crt"))
 	} else if name := cmp.Or(variables["tlsCertPath"], variables["tlsKeyPath"]); name != "" {
-		file.report.Warnings = append(file.report.Warnings, name+" has no effect without tlsTestModeEnable=false")
+		file.report.Warnings = append(file.report.Warnings, name+" has no effect with tlsTestModeEnable=true")
 	}
 	if path != "" {
 		o.proxyConfig = file

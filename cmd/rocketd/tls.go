@@ -23,6 +23,7 @@ const oldModeProperty = "org.apache.rocketmq.remoting.ssl.mode"
 func (o javaOptions) applyTLS(cfg *certs.TLSConfig, warn func(string)) error {
 	if mode := o[oldModeProperty]; mode != "" {
 		cfg.TLSServerMode = mode
+		cfg.KeySet("tls.server.mode")
 	}
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		if settings.Has(cfg, name) {

@@ -308,6 +308,7 @@ var relatedKeys = map[string][]string{
 	"tiered-storage":            {"archiveUnconsumedTime", "messageStorePlugIn"},
 	"timer-precision":           {"timerPrecisionMs"},
 	"tls-files":                 {"tls.server.mode", "tls.server.need.client.auth", "tls.server.authClient"},
+	"tls-implied":               {"tls.server.certPath", "tls.server.need.client.auth"},
 	"tls-keys":                  {"tls.config.file"},
 	"transient-pool":            {"transientStorePoolEnable"},
 }

@@ -28,11 +28,12 @@ const (
 // `tls.config.file` ([tls.md](tls.md)).
 type TLSConfig struct {
 	// `permissive`: accept both TLS and plaintext on the same ports. `enforcing`: require TLS. `disabled`: reject TLS.
+	// With `tls.server.need.client.auth=require`, the default is `enforcing`.
 	TLSServerMode string `conf:"tls.server.mode,static"`
 	// A properties file with more `tls.*` keys, which take precedence. The default file does not have to exist.
 	TLSConfigFile string `conf:"tls.config.file,static"`
-	// Test mode: the server generates a self-signed certificate at each start and trusts any other server. Set it to
-	// `false` to use the key and certificate files.
+	// Test mode: the server generates a self-signed certificate at each start and trusts any other server. The default is
+	// `false` if a key, certificate or CA file is configured, or if client certificates are required.
 	TLSTestModeEnable bool `conf:"tls.test.mode.enable,static"`
 
 	// Path of the server's private key, in PEM format.
@@ -67,6 +68,8 @@ type TLSConfig struct {
 	TLSProtocols string `conf:"tls.protocols,static"`
 	// Allowed cipher suites for TLS 1.2, by standard or OpenSSL name, separated by `,`. If empty, all secure suites.
 	TLSCiphers string `conf:"tls.ciphers,static"`
+
+	implied implied
 
 	// Cached TLS configurations for incoming and outgoing connections, set by KeepTLS.
 	server *Server
@@ -128,6 +131,11 @@ func (c *TLSConfig) RequiresCertificates() bool {
 	return !c.TLSTestModeEnable && strings.EqualFold(c.TLSServerNeedClientAuth, "require")
 }
 
+// AuthenticatesClients reports whether every client must present a certificate, because plaintext is rejected too.
+func (c *TLSConfig) AuthenticatesClients() bool {
+	return c.RequiresCertificates() && strings.EqualFold(c.TLSServerMode, Enforcing)
+}
+
 // Warnings describes settings that are valid but probably do not do what the operator intends.
 func (c *TLSConfig) Warnings() (texts []string) {
 	for _, file := range []Setting{
@@ -135,7 +143,7 @@ func (c *TLSConfig) Warnings() (texts []string) {
 		{"tls.client.certPath", c.TLSClientCertPath}, {"tls.client.trustCertPath", c.TLSClientTrustCertPath},
 	} {
 		if c.TLSTestModeEnable && file.Value != "" {
-			texts = append(texts, file.String()+": it has no effect without tls.test.mode.enable=false")
+			texts = append(texts, file.String()+": it has no effect with tls.test.mode.enable=true")
 		}
 	}
 	files, requestsCert := !c.TLSTestModeEnable, c.clientAuth() != tls.NoClientCert
@@ -187,7 +195,7 @@ func (c *TLSConfig) TLSServer(log zerolog.Logger) *Server {
 		base.ClientAuth = c.clientAuth()
 	}
 	server := newServer(base, c.serverFiles(), log)
-	server.Only = strings.EqualFold(c.TLSServerMode, Enforcing)
+	server.Only, server.Mutual = strings.EqualFold(c.TLSServerMode, Enforcing), c.AuthenticatesClients()
 	return server
 }
 
@@ -205,7 +213,19 @@ func (c *TLSConfig) TLSClient(log zerolog.Logger) *Client {
 }
 
 func (c *TLSConfig) serverFiles() *Files {
-	return c.files("tls.server.", c.TLSServerKeyPath, c.TLSServerKeyPassword, c.TLSServerCertPath, c.TLSServerTrustCertPath, c.TLSServerAuthClient)
+	files := c.files("tls.server.", c.TLSServerKeyPath, c.TLSServerKeyPassword, c.TLSServerCertPath, c.TLSServerTrustCertPath, c.TLSServerAuthClient)
+	if files != nil {
+		files.selfSigned = c.implied.testModeEnded && !c.implied.testModeSet && c.TLSServerKeyPath == "" && c.TLSServerCertPath == ""
+	}
+	return files
+}
+
+// ServerCertificate returns the files of the server's key and certificate, or nil if it has none.
+func (c *TLSConfig) ServerCertificate() *Files {
+	if c.TLSServerCertPath == "" {
+		return nil
+	}
+	return c.files("tls.server.", c.TLSServerKeyPath, c.TLSServerKeyPassword, c.TLSServerCertPath, "", false)
 }
 
 func (c *TLSConfig) clientFiles() *Files {

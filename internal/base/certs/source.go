@@ -24,7 +24,11 @@ type Setting struct{ Key, Value string }
 func (s Setting) String() string { return s.Key + "=" + s.Value }
 
 // Files names the private key, certificate and trusted CAs of one side. An empty Trust selects the system's CAs.
-type Files struct{ Key, Password, Cert, Trust Setting }
+type Files struct {
+	Key, Password, Cert, Trust Setting
+
+	selfSigned bool // only Trust is used, and a server generates its certificate
+}
 
 // source builds a tls.Config from Files and rebuilds it when they change.
 type source struct {

@@ -202,7 +202,7 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 	cfg := DefaultTLSConfig()
 	cfg.TLSServerCertPath = none
 	require.NoError(t, cfg.Validate(), "test mode ignores the files")
-	require.Equal(t, []string{"tls.server.certPath=" + none + ": it has no effect without tls.test.mode.enable=false"}, cfg.Warnings())
+	require.Equal(t, []string{"tls.server.certPath=" + none + ": it has no effect with tls.test.mode.enable=true"}, cfg.Warnings())
 }
 
 // In test mode, the self-signed certificate is generated for the first client and then reused.

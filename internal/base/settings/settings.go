@@ -192,13 +192,18 @@ func Set(cfg any, key, value string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", Show(key, value), err)
 	}
-	if tracker, ok := cfg.(Tracker); ok {
-		tracker.KeySet(key)
+	for depth := range f.index {
+		if owner := v.FieldByIndex(f.index[:depth]).Addr(); owner.CanInterface() {
+			if tracker, ok := reflect.TypeAssert[Tracker](owner); ok {
+				tracker.KeySet(key)
+			}
+		}
 	}
 	return nil
 }
 
-// Tracker is a configuration in which a key means more when it is set, even to its default.
+// Tracker is a configuration in which a key means more when it is set, even to its default. Set calls KeySet on
+// each embedded struct that contains the key too, so a promoted method is called more than once.
 type Tracker interface{ KeySet(key string) }
 
 // javaBlanks are the characters that Java's String.trim removes.

@@ -66,8 +66,12 @@ type ExporterConfig struct {
 	MetricsPromExporterPort int32 `conf:"metricsPromExporterPort,static"`
 	// `NAME:PASSWORD` required for `/metrics` (HTTP basic authentication). Health checks need no credentials.
 	MetricsCredentials string `conf:"metricsCredentials,static"`
-	// Require HTTPS on the metrics port. Only `/healthz` and `/readyz` are then served over plain HTTP.
+	// Require HTTPS on the metrics port. Only `/healthz` and `/readyz` are then served over plain HTTP. If client
+	// certificates are required, `/metrics` needs HTTPS unless this key is set to `false` or `metricsCredentials` is set.
 	HTTPSOnly bool `conf:"httpsOnly,static"`
+
+	setsHTTPSOnly bool // the user has set the key
+
 	// Extra labels for all metrics, as `label:value,label:value`.
 	MetricsLabel string `conf:"metricsLabel,static"`
 	// Maximum number of series per metric. Further series are dropped and counted in `rocketd_dropped_series`.

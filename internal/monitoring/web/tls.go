@@ -15,6 +15,9 @@ import (
 // UseTLS enables HTTPS in addition to HTTP, unless the argument is nil. Call it before Listen.
 func (s *Server) UseTLS(with *certs.Server) { s.tls = with }
 
+// KeySet implements settings.Tracker.
+func (c *ExporterConfig) KeySet(key string) { c.setsHTTPSOnly = c.setsHTTPSOnly || key == "httpsOnly" }
+
 type optionalTLSListener struct {
 	net.Listener
 	tls *certs.Server
@@ -42,6 +45,10 @@ func (s *Server) withTLSState(next http.Handler) http.Handler {
 		}
 		if s.onlyTLS && r.TLS == nil && r.URL.Path != "/healthz" && r.URL.Path != "/readyz" {
 			writeText(w, http.StatusForbidden, "httpsOnly=true: use https://")
+			return
+		}
+		if s.metricsNeedTLS && r.TLS == nil && r.URL.Path == "/metrics" {
+			writeText(w, http.StatusForbidden, "tls.server.need.client.auth=require: use https:// with a client certificate, or set metricsCredentials")
 			return
 		}
 		next.ServeHTTP(w, r)

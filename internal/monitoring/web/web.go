@@ -62,6 +62,8 @@ type Server struct {
 
 	tls     *certs.Server // certificate for HTTPS; nil if only plain HTTP is served
 	onlyTLS bool
+
+	metricsNeedTLS bool // a client certificate is the only authentication of /metrics
 }
 
 // New returns a Server with the Go runtime and process metrics registered.
@@ -96,6 +98,7 @@ func (s *Server) Listen(cfg ExporterConfig, own string, listen func(network, add
 	if s.onlyTLS = cfg.HTTPSOnly; s.onlyTLS && s.tls == nil {
 		return errors.New("httpsOnly=true requires TLS, but tls.server.mode=disabled")
 	}
+	s.metricsNeedTLS = s.tls != nil && s.tls.Mutual && !cfg.setsHTTPSOnly && cfg.MetricsCredentials == ""
 	addr := cfg.addr(own)
 	if s.exposed = s.exposed && cfg.MetricsExporterType != Prom; s.exposed {
 		addr = fmt.Sprint(":", cfg.MetricsPromExporterPort)
