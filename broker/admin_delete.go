@@ -42,13 +42,14 @@ type deleter struct {
 	isSystemTopic func(topic string) bool
 	putError      func(err error) error
 	forgetFilters func(group string)
+	releaseOwner  func(kind protocol.Resource, name string) error
 }
 
 func (b *Broker) newDeleter(cleaner *queueCleaner) *deleter {
 	return &deleter{
 		cleaner: cleaner, retryTopics: sync.OnceValue(func() *pop.RetryTopics { return pop.NewRetryTopics(b.topics, b.store) }),
-		topics: b.topics, groups: b.groups, offsets: b.offsets, modes: b.modes, static: b.static, stats: b.stats, registrar: b.registrar,
-		config: b.Config, isSystemTopic: b.isSystemTopic, putError: b.putError, forgetFilters: b.subscriptions.Forget,
+		topics: b.topics, groups: b.groups, offsets: b.offsets, modes: b.replication.Modes, static: b.static, stats: b.stats, registrar: b.registrar,
+		config: b.Config, isSystemTopic: b.isSystemTopic, putError: b.putError, forgetFilters: b.subscriptions.Forget, releaseOwner: b.namespaces.Release,
 	}
 }
 
@@ -81,7 +82,7 @@ func (d *deleter) deleteTopic(ctx context.Context, c *remoting.Call, req *protoc
 		return nil, err
 	}
 	d.registrar.Announce(ctx)
-	if err := errors.Join(d.modes.DeleteTopic(req.Topic), d.cleaner.saveDeletions()); err != nil {
+	if err := errors.Join(d.modes.DeleteTopic(req.Topic), d.cleaner.saveDeletions(), d.releaseOwner(protocol.ResourceTopic, req.Topic)); err != nil {
 		return nil, err
 	}
 	if rpc.FromTool(c.Request()) {
@@ -97,8 +98,8 @@ func (d *deleter) deleteGroup(ctx context.Context, c *remoting.Call, req *protoc
 		return nil, err
 	}
 	d.forgetFilters(req.GroupName)
-	if !req.CleanOffset {
-		return nil, nil
+	if err := d.releaseOwner(protocol.ResourceGroup, req.GroupName); err != nil || !req.CleanOffset {
+		return nil, err
 	}
 	topics := d.offsets.TopicsOf(req.GroupName)
 	err := d.cleaner.removeOffsets(c, req.GroupName, topics)

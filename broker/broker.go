@@ -34,6 +34,7 @@ import (
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/monitor"
+	"rocketd/broker/internal/namespaces"
 	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/ratelimit"
@@ -115,7 +116,7 @@ type Broker struct {
 	groups        *metadata.Groups
 	offsets       *metadata.Offsets
 	filters       *metadata.Filters
-	modes         *metadata.RequestModes
+	namespaces    *namespaces.Registry
 	static        *statictopic.Table
 	tables        []jsonTable // how to load and save each metadata table
 	clients       *clients.Manager

@@ -74,6 +74,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "deduplication", Recover: b.dedup.Fill},
 		{Name: "light queues", Master: sweeper.run},
 		{Name: "offset expiry", Master: expiry.run},
+		{Name: "namespaces", Recover: b.namespaces.Lead},
 		{Name: "accounting", Forget: b.accounting.Forget},
 	}
 	if b.timer != nil {

@@ -47,7 +47,7 @@ func TestDeletedGroupsAndTopicsLeaveNothing(t *testing.T) {
 				}
 				var tables strings.Builder
 				w := bufio.NewWriter(&tables)
-				for _, print := range []func(*bufio.Writer) error{m.b.offsets.Print, m.b.pops.Orders().Print, m.b.modes.Print} {
+				for _, print := range []func(*bufio.Writer) error{m.b.offsets.Print, m.b.pops.Orders().Print, m.b.replication.Modes.Print} {
 					require.NoError(t, print(w))
 				}
 				require.NoError(t, w.Flush())

@@ -80,7 +80,6 @@ func (b *Broker) pull(ctx context.Context, c *remoting.Call, h *protocol.PullHea
 	if c.Inline() && (!b.isCaughtUp(h) || b.positions.PullOffset(c.PeerID(), c.Request(), h) != h.QueueOffset) {
 		return nil, remoting.OffReader
 	}
-	b.accounting.RecordNamespace(c, h.Topic, h.Namespace)
 	result, err := b.pullOnce(c, h, first)
 	if !subscriptions.NeedsQuery(c, err) {
 		return result, err

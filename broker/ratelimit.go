@@ -112,7 +112,6 @@ func (b *Broker) throttledPull(ctx context.Context, c *remoting.Call, h *protoco
 
 // throttledPop serves a pop after the delay that consumeLimits imposes.
 func (b *Broker) throttledPop(ctx context.Context, c *remoting.Call, h *protocol.PopHeader) (*protocol.PopResult, error) {
-	b.accounting.RecordNamespace(c, h.Topic, h.Namespace)
 	return throttlePop(b, c, h.Topic, h.ConsumerGroup, &h.PollMs, func() (*protocol.PopResult, error) { return b.pops.Pop(ctx, c, h) })
 }
 

@@ -144,6 +144,11 @@ func (b *Broker) newRegistrar(client *remoting.Client, detectedIP string) *regis
 		ReplicaID:   func() int64 { return b.replication.ReplicaID() },
 		NonEmpty:    func() bool { return b.store.Marks().Appended > 0 },
 		Draining:    func() bool { return b.drain.State() != diagnostics.NotDraining },
+		OnMarkers: func(markers []string) {
+			if err := b.namespaces.Learn(markers); err != nil {
+				b.log.Warn().Err(err).Msg("failed to save the declaration of a namespace; the next registration retries it")
+			}
+		},
 		OnRegistered: func(result *protocol.RegisterBrokerResult, orderedTopics map[string]string) error {
 			b.replication.SetMaster(result)
 			return markOrdered(b.topics, orderedTopics)

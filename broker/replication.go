@@ -15,6 +15,7 @@ import (
 	"rocketd/internal/auth/innerlink"
 	"rocketd/remoting"
 	"rocketd/store"
+	"rocketd/store/metadata"
 )
 
 // ActingSettings configure the acting master: a slave that takes over part of the master's work while the master is down.
@@ -89,7 +90,8 @@ func (c *Config) replicationConfig() replication.Config {
 
 func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *innerlink.Links) *replication.Manager {
 	return replication.New(cfg.replicationConfig(), replication.Deps{
-		Topics: b.topics, Mappings: b.static, Groups: b.groups, Modes: b.modes, Accounts: b.auth.Accounts, Offsets: b.offsets,
+		Topics: b.topics, Mappings: b.static, Groups: b.groups, Namespaces: b.namespaces, Accounts: b.auth.Accounts, Offsets: b.offsets,
+		Modes:    metadata.NewRequestModes(b.tableFile(replication.ModesFile)),
 		Manifest: replication.NewManifest(b.tableFile("tableManifest.json"), progressFiles...),
 		Serving:  b.lifecycle.opened.Load, IsSystemTopic: b.isSystemTopic,
 		Leaving: func() bool { return b.lifecycle.leaving != nil && b.lifecycle.leaving.Load() },

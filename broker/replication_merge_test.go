@@ -39,7 +39,7 @@ func settingsSummary(b *liveBroker) string {
 		retries = group.RetryMaxTimes
 	}
 	offset, _ := b.offsets.Query("G", "T", 0)
-	_, mode := b.modes.Get("T", "G")
+	_, mode := b.replication.Modes.Get("T", "G")
 	return fmt.Sprint(perm, retries, b.groups.ForbiddenTable()["G"]["Orders"], offset, mode)
 }
 

@@ -105,7 +105,7 @@ func (b *Broker) requests() *remoting.Mux {
 	if b.gate != nil {
 		options = append(options, remoting.WithInterceptor(b.gate.Intercept))
 	}
-	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
+	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.namespaces.Intercept), remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
 	b.electionRequests(m, b.lanes)
@@ -274,6 +274,11 @@ func (b *Broker) adminRequests(m *remoting.Mux, l lanes, lists listGuard) {
 		remoting.NeedsBy(lists.needs(protocol.ResourceGroup)))
 	remoting.Handle(m, protocol.GetSubscriptionGroupConfig, l.admin, b.groupConfig, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.UpdateAndGetGroupForbidden, l.relay, replication.Replicated(b.replication, b.groupForbidden), remoting.Needs(protocol.Update))
+
+	// The handlers are in internal/namespaces/admin.go.
+	remoting.Handle(m, protocol.UpdateNamespace, l.relay, replication.Replicated(b.replication, b.namespaces.Update), remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.DeleteNamespace, l.relay, replication.Replicated(b.replication, b.namespaces.Delete), remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.GetNamespaces, l.admin, replication.Chunked(b.replication, b.namespaces.Get), remoting.NeedsCluster(protocol.Get))
 }
 
 // statusRequests registers the admin requests about clients, configuration and the Broker's own state.

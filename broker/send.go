@@ -22,6 +22,7 @@ import (
 	"rocketd/internal/model/control"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -118,7 +119,7 @@ func (b *Broker) checkSend(cfg *Config, h *protocol.SendHeader) error {
 	if err := message.ValidTopic(h.Topic); err != nil {
 		return protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if message.IsForbiddenTopic(h.Topic) || h.Topic == control.Topic {
+	if message.IsForbiddenTopic(h.Topic) || h.Topic == control.Topic || namespace.IsMarker(h.Topic) {
 		return protocol.Errorf(protocol.NoPermission, "Sending message to topic[%s] is forbidden.", h.Topic)
 	}
 	return nil
@@ -216,7 +217,6 @@ func (b *Broker) sendTo(ctx context.Context, c *remoting.Call, cfg *Config, h *p
 		return nil, protocol.Errorf(protocol.MessageIllegal,
 			"topic[%s] uses batch consume queues (queue.type=%s), which are not supported: delete it and create it again", h.Topic, attribute.BatchQueue)
 	}
-	b.accounting.RecordNamespace(c, h.Topic, h.Namespace)
 	if h.Batch {
 		return b.sendBatch(ctx, c, cfg, h, topic, queueID)
 	}

@@ -68,25 +68,27 @@ func (b *Broker) newTables(cfg *Config, bloom filter.Bloom) {
 	b.clients = b.newClients()
 	b.positions = b.newPositions(file("broadcastClients.json"))
 	b.levels.offsets = metadata.NewDelays(file(delaysFile))
-	b.modes = metadata.NewRequestModes(file(replication.ModesFile))
+	b.namespaces = newNamespaces(b, cfg)
 	b.auth = b.newAuth(cfg, auth.NewAccounts(file(replication.AccountsFile)))
+	b.auth.Guard.OwnerOf = b.namespaces.OwnerOf
 }
 
 // listTables returns all metadata tables, in the order of loading.
 func (b *Broker) listTables(cfg *Config) []jsonTable {
-	manifest, leases := b.replication.Manifest, b.tableFile("leases.json")
+	manifest, modes, leases := b.replication.Manifest, b.replication.Modes, b.tableFile("leases.json")
 	leases.Holds, leases.Dispensable = b.flushBeforeProgress, true
 	interval := time.Duration(cfg.FlushConsumerOffsetInterval) * time.Millisecond
 	delaysInterval := min(time.Duration(cfg.FlushDelayOffsetInterval)*time.Millisecond, maxDelaysSaveInterval)
 	loadDiscards, saveDiscards := b.accounting.KeepDiscards(b.tableFile("discards.json"), b.log)
 	return []jsonTable{
-		// Topics, groups, modes and accounts are saved on every change. The periodic save only retries a failed one,
+		// Topics, groups, modes, accounts and namespaces are saved on every change. The periodic save only retries a failed one,
 		// for example after a full disk, and writes the changes in the journals of topics and groups to their files.
 		{name: "topics", load: b.topics.Load, save: b.topics.Save, saveInterval: interval},
 		{name: "static topics", load: b.static.Load, save: b.static.Save, saveInterval: interval},
 		{name: "groups", load: b.groups.Load, save: b.groups.Save, saveInterval: interval},
-		{name: "modes", load: b.modes.Load, save: b.modes.Save, saveInterval: interval, code: protocol.GetAllMessageRequestMode, writeJSON: b.modes.Print},
+		{name: "modes", load: modes.Load, save: modes.Save, saveInterval: interval, code: protocol.GetAllMessageRequestMode, writeJSON: modes.Print},
 		{name: "accounts", load: b.auth.Accounts.Load, save: b.auth.Accounts.Save, saveInterval: interval},
+		{name: "namespaces", load: b.namespaces.Load, save: b.namespaces.Save, saveInterval: interval},
 		{name: "offsets", load: b.offsets.Load, save: b.offsets.Save, saveInterval: interval, code: protocol.GetAllConsumerOffset, writeJSON: b.offsets.Print},
 		{name: "delays", load: b.levels.offsets.Load, save: b.levels.save, saveInterval: delaysInterval,
 			code: protocol.GetAllDelayOffset, writeJSON: b.levels.print},
@@ -199,5 +201,5 @@ func (b *Broker) runTables(ctx context.Context) error {
 			return nil // not an error: offsets that depend on unreplicated messages are discarded at a failover
 		}}
 	}
-	return errors.Join(jsontable.Run(ctx, b.clock, b.log, jobs...), b.topics.CloseJournal(), b.groups.CloseJournal())
+	return errors.Join(jsontable.Run(ctx, b.clock, b.log, jobs...), b.topics.CloseJournal(), b.groups.CloseJournal(), b.namespaces.CloseJournal())
 }

@@ -20,6 +20,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/model/namespace"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -80,6 +81,9 @@ func (s *Server) registerBroker(ctx context.Context, c *remoting.Call, h *protoc
 	}
 	if reg.deleted != nil {
 		c.SetField(protocol.ExtDeletedTopics, "true")
+	}
+	if markers := s.registry.missingMarkers(reg.cluster, reg.name); markers != "" && reg.id == masterID {
+		c.SetField(namespace.MarkersField, markers)
 	}
 	if outcome.masterAddr != "" {
 		resp.MasterAddr, resp.HAServerAddr = &outcome.masterAddr, &outcome.masterHAAddr

@@ -12,6 +12,7 @@ import (
 
 	"rocketd/internal/base/notify"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -68,6 +69,7 @@ type registry struct {
 	pairs    int                                               // number of (topic, broker name) pairs in topics
 	mappings map[string]map[string]*protocol.TopicQueueMapping // static topic mappings, by topic and broker name
 	mapped   int                                               // total number of queues in the static topic mappings
+	markers  map[string]struct{}                               // the topics that declare a namespace
 	// pending notifications of a new lowest broker id, by broker name
 	minIDChanges map[string]minIDChange
 	minIDChanged notify.Signal // signals that minIDChanges has notifications to send
@@ -86,6 +88,7 @@ func newRegistry(nowMs func() int64) *registry {
 		live:         map[endpoint]*liveBroker{},
 		filters:      map[endpoint][]string{},
 		mappings:     map[string]map[string]*protocol.TopicQueueMapping{},
+		markers:      map[string]struct{}{},
 		minIDChanges: map[string]minIDChange{},
 		minIDChanged: notify.NewSignal(),
 	}
@@ -97,6 +100,9 @@ func (r *registry) setQueues(topic string, q protocol.QueueData) {
 	if byBroker == nil {
 		byBroker = map[string]protocol.QueueData{}
 		r.topics[topic] = byBroker
+		if namespace.IsMarker(topic) {
+			r.markers[topic] = struct{}{}
+		}
 	}
 	if _, known := byBroker[q.BrokerName]; !known {
 		r.pairs++
@@ -114,6 +120,7 @@ func (r *registry) dropQueues(topic, brokerName string) {
 	}
 	if byBroker != nil && len(byBroker) == 0 {
 		delete(r.topics, topic)
+		delete(r.markers, topic)
 	}
 }
 

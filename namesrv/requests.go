@@ -26,8 +26,11 @@ func (s *Server) requests(intercept func(ctx context.Context, c *remoting.Call) 
 	other := remoting.NewLane("default", int(s.config().DefaultThreadPoolQueueCapacity), false).MaxConcurrent(maxConcurrentHandlers)
 
 	// Route queries (route.go).
-	remoting.Handle(m, protocol.GetRouteInfoByTopic, route, s.route, remoting.Needs(protocol.Pub|protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.GetRouteInfoByTopic, route, s.route, remoting.Needs(routeActions), remoting.NeedsBy(s.storedRouteNeeds))
 	remoting.Handle(m, protocol.GetBrokerClusterInfo, other, s.clusterInfo, remoting.NeedsCluster(protocol.Get))
+
+	// Namespaces (namespaces.go).
+	remoting.Handle(m, protocol.GetNamespaces, other, s.namespaces, remoting.NeedsCluster(protocol.Get))
 
 	// Broker registration (register.go).
 	remoting.Handle(m, protocol.RegisterBroker, other, s.registerBroker, remoting.WithMemoryEstimate(estimateRegistration), remoting.NeedsCluster(protocol.Update))

@@ -23,6 +23,8 @@ import (
 )
 
 const (
+	routeActions = protocol.Pub | protocol.Sub | protocol.Get // any of them permits a route query
+
 	versionStandardJSON = 401 // client version 4.9.4, the first that parses standard JSON
 	suggestTopic        = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 )
@@ -42,6 +44,7 @@ func (s *Server) route(ctx context.Context, c *remoting.Call, h *protocol.RouteH
 	if err := s.checkWarm(); err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "name server not ready: %v", err)
 	}
+	h.Topic = s.registry.storedTopic(c.Request(), h.Topic)
 	route, ok := s.registry.route(h.Topic, requesterOf(c), cfg.SupportActingMaster)
 	if names, scaleOut := c.Request().Field(diagnostics.ScaleOutField); scaleOut {
 		s.registry.addScaleOutGroups(route, h.Topic, names, requesterOf(c))

@@ -65,6 +65,7 @@ var tableFiles = map[string]tableFile{
 	"discards.json":           {"", otherTable},
 	"leases.json":             {"", otherTable},
 	"topicQueueMapping.json":  {"topicQueueMappingInfoMap", otherTable},
+	"namespaces.json":         {"namespaceTable", otherTable},
 	"messageRequestMode.json": {"messageRequestModeMap", otherTable},
 	"accounts.json":           {"users", func() any { return new([]fastjson.Raw) }},
 	"timermetrics":            {}, "transactionMetrics": {},

@@ -9,7 +9,6 @@ import (
 	"rocketd/internal/filter"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol/message"
-	"rocketd/remoting"
 	"rocketd/store/metadata"
 )
 
@@ -36,16 +35,4 @@ func (s *Service) Filter(group, topic string, matcher metadata.Matcher) (reads, 
 		}
 		return false
 	}, func(rec []byte) bool { return expression.Matches(message.RecordProperties(rec)) }
-}
-
-// RecordNamespace records, for mqadmin doctor, that a client of a topic has a namespaceV2. As in Apache RocketMQ, it
-// separates neither topics nor groups.
-func (s *Service) RecordNamespace(c *remoting.Call, topic, namespace string) {
-	if namespace == "" || message.IsRetryTopic(topic) {
-		return
-	}
-	if s.hasTopic(topic) {
-		s.Diagnosis.Anomaly(diagnostics.Discard{Topic: topic, Cause: diagnostics.IgnoredNamespace, Client: c.Origin(), Remark: namespace, Count: 1},
-			diagnostics.Place{})
-	}
 }

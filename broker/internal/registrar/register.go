@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -22,6 +23,7 @@ import (
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/model/namespace"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -236,6 +238,9 @@ func (r *Registrar) send(ctx context.Context, ns *nameServer, s *Settings, topic
 	}
 	if err != nil {
 		return fmt.Errorf("failed to parse the response: %w", err)
+	}
+	if markers, ok := resp.Field(namespace.MarkersField); ok && r.deps.OnMarkers != nil {
+		r.deps.OnMarkers(strings.Split(markers, ","))
 	}
 	return r.deps.OnRegistered(&result, ordered.Table)
 }

@@ -92,6 +92,8 @@ type Deps struct {
 	// OnRegistered receives each successful response, with the topics that the NameServer lists as ordered. An error
 	// fails the registration.
 	OnRegistered func(result *protocol.RegisterBrokerResult, orderedTopics map[string]string) error
+	// OnMarkers, if set, receives the marker topics of the namespaces that only other masters of the cluster have declared.
+	OnMarkers func(markers []string)
 }
 
 // Registrar keeps one Broker registered. Its methods are safe for concurrent use.

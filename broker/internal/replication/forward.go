@@ -20,7 +20,7 @@ var forwardedRequests = []int32{
 	protocol.UpdateAndCreateTopic, protocol.UpdateAndCreateTopicList, protocol.UpdateAndCreateStaticTopic, protocol.DeleteTopicInBroker,
 	protocol.UpdateAndCreateSubscriptionGroup, protocol.UpdateAndCreateSubscriptionGroupList, protocol.DeleteSubscriptionGroup,
 	protocol.DeleteTopicInBrokerList, protocol.DeleteSubscriptionGroupList,
-	protocol.UpdateAndGetGroupForbidden, protocol.SetMessageRequestMode,
+	protocol.UpdateAndGetGroupForbidden, protocol.SetMessageRequestMode, protocol.UpdateNamespace, protocol.DeleteNamespace,
 }
 
 // mustForward reports whether an admin request is for the master. A static slave without NameServers replicates no metadata,

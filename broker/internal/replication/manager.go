@@ -79,13 +79,14 @@ type Cluster interface {
 
 // Metadata is the replicated metadata.
 type Metadata struct {
-	Topics   *metadata.Topics
-	Mappings Mappings
-	Groups   *metadata.Groups
-	Modes    *metadata.RequestModes
-	Accounts *auth.Accounts
-	Offsets  *metadata.Offsets
-	Manifest *Manifest
+	Topics     *metadata.Topics
+	Mappings   Mappings
+	Groups     *metadata.Groups
+	Modes      *metadata.RequestModes
+	Accounts   *auth.Accounts
+	Namespaces Namespaces
+	Offsets    *metadata.Offsets
+	Manifest   *Manifest
 }
 
 // Hooks connect replication to the rest of the Broker.

@@ -21,12 +21,13 @@ import (
 
 // The names of the metadata files in the config directory that slaves replicate.
 const (
-	TopicsFile   = "topics.json"
-	MappingsFile = "topicQueueMapping.json"
-	GroupsFile   = "subscriptionGroup.json"
-	OffsetsFile  = "consumerOffset.json"
-	ModesFile    = "messageRequestMode.json"
-	AccountsFile = "accounts.json"
+	TopicsFile     = "topics.json"
+	MappingsFile   = "topicQueueMapping.json"
+	GroupsFile     = "subscriptionGroup.json"
+	OffsetsFile    = "consumerOffset.json"
+	ModesFile      = "messageRequestMode.json"
+	AccountsFile   = "accounts.json"
+	NamespacesFile = "namespaces.json"
 )
 
 // ProgressFile is the file in the config directory that has a feature's Progress.
@@ -109,7 +110,7 @@ func (m *Manifest) exists(name string) bool {
 }
 
 func (m *Manifest) selectFiles(keep func(name string) bool) []string {
-	names := []string{TopicsFile, MappingsFile, GroupsFile, OffsetsFile, ModesFile, AccountsFile}
+	names := []string{TopicsFile, MappingsFile, GroupsFile, OffsetsFile, ModesFile, AccountsFile, NamespacesFile}
 	for _, f := range m.progress {
 		names = append(names, f.Name)
 	}

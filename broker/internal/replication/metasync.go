@@ -42,6 +42,8 @@ type replicatedTable struct {
 	version  func() string // returns a value that changes whenever the table does
 	replace  func(ctx context.Context, master string, body []byte) error
 	optional bool // if true, the sync succeeds even if the master rejects the request
+	// absent, if set, runs instead of a fetch if the master has no such table, because it runs Java or an earlier release.
+	absent func() error
 }
 
 func (m *Manager) replicatedTables() []replicatedTable {
@@ -52,6 +54,7 @@ func (m *Manager) replicatedTables() []replicatedTable {
 		{name: "modes", code: protocol.GetAllMessageRequestMode, version: n.Modes.Mark,
 			replace: func(_ context.Context, _ string, body []byte) error { return n.Modes.Follow(body) }},
 		{name: "accounts", code: protocol.AuthListUser, version: n.Accounts.Mark, replace: m.replaceAccounts, optional: true},
+		n.namespacesTable(),
 	}
 }
 
@@ -255,6 +258,9 @@ func (s *slave) syncTables(ctx context.Context, master *protocol.MasterSettings,
 	var steps []func() error
 	for _, t := range s.tables {
 		steps = append(steps, func() error {
+			if t.absent != nil && master.Tables[t.code] == "" && master.Change != 0 {
+				return t.absent()
+			}
 			err := s.syncTable(ctx, t, master.Tables[t.code], state)
 			if _, synced := state.synced[t.code]; synced && t.code == protocol.GetAllTopicConfig {
 				s.advanceTopicCheckpoint(began, master) // before the next request, which may fail
@@ -294,6 +300,9 @@ func (s *slave) syncTable(ctx context.Context, t replicatedTable, version string
 		return nil
 	}
 	body, err := s.fetch(ctx, s.masterAddr(), s.changesRequest(t.code, state.synced[t.code]))
+	if t.absent != nil && version == "" && isUnsupported(err) {
+		return t.absent()
+	}
 	if rpc.Rejected(err, protocol.RequestCodeNotSupported) || (t.optional && isUnsupported(err)) {
 		return nil // an older master does not serve this table
 	}

@@ -163,6 +163,8 @@ func (n *node) mergeFile(ctx context.Context, addr, name string) error {
 		return n.mergeModes(ctx, addr)
 	case AccountsFile:
 		return n.restoreAccounts(ctx, addr)
+	case NamespacesFile:
+		return n.mergeNamespaces(ctx, addr)
 	case OffsetsFile:
 		return n.mergeOffsets(ctx, addr)
 	}
