@@ -143,6 +143,9 @@ type Config struct {
 	// Cluster mode: addresses and networks, separated by `;`, of load balancers that may use the PROXY protocol. A
 	// Proxy in a Broker's process uses the value in broker.conf.
 	ProxyProtocolTrustedAddresses string `conf:"proxyProtocolTrustedAddresses,static"`
+	// Cluster mode: addresses and networks, separated by `;`, that are served besides this host and the private networks
+	// ([networking.md](networking.md#trusted-networks)). A Proxy in a Broker's process uses the value in broker.conf.
+	TrustedNetworks string `conf:"trustedNetworks,static"`
 
 	// TLS holds the process-wide TLS mode, versions and cipher suites, which Java also reads from system properties.
 	TLS certs.TLSConfig
@@ -248,6 +251,8 @@ func (c *Config) connLimiter() (*remoting.ConnLimiter, error) {
 	server := remoting.DefaultServerConfig()
 	server.MaxConnections, server.MaxConnectionsPerAddress = c.MaxConnections, c.MaxConnectionsPerAddress
 	server.ProxyProtocolTrustedAddresses = c.ProxyProtocolTrustedAddresses
+	server.TrustedNetworks, server.Authenticated = c.TrustedNetworks, c.Authenticates()
+	server.Trust, _ = c.NewTrust() // Validate reports the error
 	if err := server.Validate(); err != nil {
 		return nil, err
 	}

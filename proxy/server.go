@@ -126,7 +126,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.relay = s.newRelay(limiter)
 	s.transport = transport.New(transport.Config{
 		TLS: tls, Limiter: limiter, MaxUnreadBytes: cfg.MaxUnreadBytes, MaxRequestBytes: int64(cfg.maxBodyBytes() + requestOverhead),
-		OnEvict: s.onEvict, OnRemoting: s.acceptRemoting, Clock: wall, Rejections: s.rejections,
+		OnEvict: s.onEvict, OnCall: s.beginCall, OnRemoting: s.acceptRemoting, Clock: wall, Rejections: s.rejections,
 		LimitLargeRequests: memlimit.Bytes() > 0, StreamWindowBytes: int64(streamWindow()),
 	})
 	s.grpc = sync.OnceValue(s.newGRPCServer)
@@ -144,7 +144,6 @@ func (s *Server) newGRPCServer() *grpc.Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: s.cfg.PermitKeepAliveWithoutCalls}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: connIdleTimeout, Time: pingAfter, Timeout: pingAfter / 3}),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.MaxHeaderListSize(maxMetadata),
-		grpc.InTapHandle(s.beginCall),
 		grpc.ChainUnaryInterceptor(s.interceptUnary), grpc.ChainStreamInterceptor(s.interceptStream),
 	)...)
 	s.transport.Register(server, v2.MessagingService_ServiceDesc, s)

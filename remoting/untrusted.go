@@ -29,13 +29,20 @@ const (
 
 // rejectUntrusted responds to the requests that begin with first, until the deadline of nc or a shutdown.
 func (s *Server) rejectUntrusted(nc net.Conn, first []byte, slot *ConnSlot, w *monitor) {
-	s.reject(nc, slot.Remote, diagnostics.CauseUntrusted, UntrustedReason, nil)
 	defer context.AfterFunc(w.open, func() { _ = rawConn(nc).Close() })() // the failed read then ends the loop
 	defer CloseGracefully(nc)
 	in := io.MultiReader(bytes.NewReader(first), nc)
-	for range maxUntrustedRequests {
+	for i := range maxUntrustedRequests {
 		var req protocol.Command
-		if !readHeader(in, s.limits.maxFrame, &req) {
+		valid := readHeader(in, s.limits.maxFrame, &req)
+		if i == 0 {
+			cause, reason := diagnostics.Sniff(first) // a port scanner is not recorded as a client
+			if valid || cause == diagnostics.CauseRemoting {
+				cause, reason = diagnostics.CauseUntrusted, UntrustedReason
+			}
+			s.reject(nc, slot.Remote, cause, reason, nil)
+		}
+		if !valid {
 			return
 		}
 		if req.IsOneway() || req.IsResponse() {

@@ -76,6 +76,9 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 			return err
 		}
 		fitNameServer(&namesrvConfig.ServerConfig)
+		cfg.ApplyTrust()
+		namesrvConfig.TrustedNetworks, namesrvConfig.Trust = cfg.TrustedNetworks, cfg.Trust
+		namesrvConfig.ApplyTrust()
 		if o.ephemeral {
 			namesrvConfig.KVConfigPath = filepath.Join(p.home, "namesrv", "kvConfig.json")
 		}
@@ -130,7 +133,9 @@ func (p *process) assembleBroker(cfg broker.Config, file string) (parts brokerPa
 	if cfg, err = cfg.WithDLedger(p.log); err != nil {
 		return parts, err
 	}
+	cfg.ApplyTrust()
 	w := web.New(p.log)
+	w.UseTrust(cfg.Trust)
 	b, err := p.newBroker(cfg, file, w)
 	if err != nil {
 		return parts, err
@@ -300,6 +305,7 @@ func (p *process) startBroker(g *run.Group, b brokerServer) {
 			if c.NamesrvAddr != "" {
 				line += " and name server is " + c.NamesrvAddr
 			}
+			p.adviseOnBrokerTrust(c)
 			p.announcePorts()
 			p.booted(line)
 			if advice := addressAdvice(c, thisHost().IP, inContainer()); advice != "" && p.fixture == nil {

@@ -47,7 +47,8 @@ func controllerCommand() *cobra.Command {
 			return err
 		}
 		cfg.KeepTLS(p.log)
-		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log))
+		cfg.ApplyTrust()
+		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log), cfg.Trust)
 		if err != nil {
 			return err
 		}
@@ -56,6 +57,7 @@ func controllerCommand() *cobra.Command {
 			return err
 		}
 		return p.run(func(ctx context.Context) error {
+			p.adviseOnTrust("controller", cfg.TrustedNetworks, cfg.Authenticated, cfg.BindAddress)
 			g := run.NewGroup(ctx)
 			p.startController(g, c, nil)
 			p.pushMetrics(g, cfg.ExporterConfig, w)

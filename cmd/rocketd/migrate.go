@@ -30,8 +30,8 @@ the options and environment (ROCKETMQ_HOME, NAMESRV_ADDR, JAVA_OPT) that you wil
 flushDiskType, it also times a few fsyncs of a nameless temporary file on the disk of the commit log.
 
 Exit code 0 means that mqbroker will start once the Java Broker has stopped; 1 means that it will not, that it would
-find no store, or that the check could not be completed. Busy ports are attributed to the running Broker, so repeat the
-check after stopping it.`
+find no store, that it would reject a client that is connected now (trustedNetworks), or that the check could not be
+completed. Busy ports are attributed to the running Broker, so repeat the check after stopping it.`
 
 func migrateCommand() *cobra.Command {
 	var o options
@@ -68,6 +68,7 @@ type migrationReport struct {
 	file, store  string
 	storeState   string
 	problems     []string // errors that would keep the Broker from starting
+	untrusted    []string // connected clients that rocketd would reject
 	incomplete   bool     // a problem has kept later checks from running
 	converted    []string // what the start would convert from RocksDB
 	warnings     []string
@@ -85,6 +86,10 @@ func (r *migrationReport) print(w io.Writer) error {
 	}
 	section := func(title string, items []string) { printSection(&out, title, items) }
 	section("Problems that stop the start", r.problems)
+	if len(r.untrusted) > 0 {
+		section("Connected clients that rocketd would reject", []string{abbreviateAddrs(r.untrusted) + ": not in a trusted network. Add them to " +
+			"trustedNetworks in broker.conf and namesrv.conf (Apache RocketMQ ignores the key), or enable authentication"})
+	}
 	section("RocksDB data that the first start converts", r.converted)
 	section("Warnings", r.warnings)
 	if len(r.ignored) > 0 {
@@ -95,7 +100,7 @@ func (r *migrationReport) print(w io.Writer) error {
 	section("Not checked", r.unchecked)
 	var verdict error
 	switch {
-	case len(r.problems) == 0:
+	case len(r.problems) == 0 && len(r.untrusted) == 0:
 		out.WriteString("\nOK: rocketd will start with this configuration and store once no other Broker uses them.\n")
 	case r.incomplete:
 		verdict = errors.New("FAILED: fix the problems above and run the check again; they kept some checks from running")

@@ -82,6 +82,7 @@ func checkMigration(o *options, newStore bool) *migrationReport {
 		}
 	}
 	c.reportDifferences()
+	c.checkClients()
 	c.unchecked = append(c.unchecked, "whether the NameServers and other Brokers are reachable; after a crash, a master may wait for its slaves",
 		"the older parts of the commit log, which the start does not read; `rocketd store check` reads all of a stopped store")
 	return &c.migrationReport

@@ -51,13 +51,15 @@ func namesrvCommand() *cobra.Command {
 			return err
 		}
 		cfg.KeepTLS(p.log)
-		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log))
+		cfg.ApplyTrust()
+		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log), cfg.Trust)
 		if err != nil {
 			return err
 		}
 		var c *controller.Server
 		if embedded.EnableControllerInNamesrv {
 			embedded.TLSConfig, embedded.ConfigStorePath = cfg.TLSConfig, cfg.ConfigStorePath
+			embedded.ApplyTrust()
 			if c, err = p.newController(embedded, w); err != nil {
 				return err
 			}
@@ -109,6 +111,7 @@ func (p *process) startNameServer(g *run.Group, cfg namesrv.Config, w *web.Serve
 		case <-ctx.Done():
 		case <-n.Ready():
 			if !p.hasBroker {
+				p.adviseOnTrust("NameServer", cfg.TrustedNetworks, cfg.Authenticated, cfg.BindAddress)
 				p.announcePorts()
 			}
 			p.booted(fmt.Sprintf("The Name Server boot success. serializeType=%s, address %s:%d", p.serialize, cfg.BindAddress, cfg.ListenPort))

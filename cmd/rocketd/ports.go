@@ -145,8 +145,9 @@ func portOf(addr string) int {
 }
 
 // listenHTTP opens the port for health checks and metrics of a NameServer, controller or Proxy.
-func (p *process) listenHTTP(cfg web.ExporterConfig, bindAddress string, tls *certs.Server) (*web.Server, error) {
+func (p *process) listenHTTP(cfg web.ExporterConfig, bindAddress string, tls *certs.Server, trust *remoting.Trust) (*web.Server, error) {
 	w := web.New(p.log)
 	w.UseTLS(tls)
+	w.UseTrust(trust)
 	return w, w.Listen(cfg, bindAddress, p.listenFor(httpPurpose))
 }

@@ -131,6 +131,10 @@ func (o *options) serveCluster(args []string) (err error) {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
+	trust, err := cfg.NewTrust()
+	if err != nil {
+		return err
+	}
 	return p.run(func(ctx context.Context) error {
 		g := run.NewGroup(ctx)
 		brokers := proxy.NewCluster(func() []string { return nameServers }, tlsConfig.TLSClient(p.log), p.log)
@@ -144,7 +148,7 @@ func (o *options) serveCluster(args []string) (err error) {
 			deps.Guard, ready = accounts.Guard, accounts.Asked()
 			g.Go(stageFrontend, "accounts", accounts.Run)
 		}
-		w, err := p.listenHTTP(cfg.ExporterConfig, "0.0.0.0", tlsConfig.TLSServer(p.log))
+		w, err := p.listenHTTP(cfg.ExporterConfig, "0.0.0.0", tlsConfig.TLSServer(p.log), trust)
 		if err != nil {
 			return err
 		}
@@ -178,6 +182,9 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 	}
 	if cfg.EnableACL && !b.Config().ACLEnable && !b.Config().AuthenticationEnabled {
 		return errors.New("enableACL=true in rmq-proxy.json: set aclEnable in broker.conf, where it applies to all clients")
+	}
+	if cfg.TrustedNetworks != "" && cfg.TrustedNetworks != b.Config().TrustedNetworks {
+		return errors.New("trustedNetworks in rmq-proxy.json: set it in broker.conf, where it applies to all clients")
 	}
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.AccessConfig, b.Config())
 	p.warnOverriddenSecurity("rmq-proxy.json", &cfg.ExporterConfig, b.Config())
@@ -236,6 +243,7 @@ func (p *process) startProxy(g *run.Group, cfg *proxyConfig, deps proxy.Deps, w 
 			g.Go(stageFrontend, "second port", func(ctx context.Context) error { return server.RunSecondPort(ctx, second) })
 		}
 		if !p.hasBroker {
+			p.adviseOnTrust("Proxy", cfg.TrustedNetworks, cfg.Authenticates(), cfg.RemotingAccessAddr)
 			p.announcePorts()
 		}
 		p.announce("rocketmq-proxy startup successfully")

@@ -21,6 +21,7 @@ import (
 	"rocketd/internal/base/run"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/monitoring/web"
+	"rocketd/remoting"
 	"rocketd/tools/replicator"
 )
 
@@ -43,8 +44,14 @@ func routeCommand() *cobra.Command {
 	return cmd
 }
 
-func loadRoute(file string) (replicator.Config, web.ExporterConfig, error) {
-	exporter := web.DefaultExporterConfig()
+// routeHTTPConfig configures the HTTP port of `rocketd route`.
+type routeHTTPConfig struct {
+	web.ExporterConfig
+	TrustedNetworks string `conf:"trustedNetworks,static"`
+}
+
+func loadRoute(file string) (replicator.Config, routeHTTPConfig, error) {
+	exporter := routeHTTPConfig{ExporterConfig: web.DefaultExporterConfig()}
 	exporter.MetricsPromExporterPort = routeMetricsPort
 	if file == "" {
 		return replicator.Config{}, exporter, errors.New("pass the route's configuration file, such as -c hz-to-sh.conf")
@@ -62,22 +69,27 @@ func serveRoute(file string) (err error) {
 	if err != nil {
 		return err
 	}
+	trust, err := remoting.NewTrust(exporter.TrustedNetworks)
+	if err != nil {
+		return err
+	}
 	p := startProcess("route_"+cfg.Name(), routeGCPercent)
 	defer p.end(&err)
 	p.warnAll(p.java.routeWarnings())
 	w := web.New(p.log)
+	w.UseTrust(trust)
 	r, err := p.newRoute(cfg, exporter.Labels(cfg.To, "route", thisHost().Name), w)
 	if err != nil {
 		return err
 	}
 	w.Add(r)
-	if err := w.Listen(exporter, "0.0.0.0", p.listenFor(httpPurpose)); err != nil {
+	if err := w.Listen(exporter.ExporterConfig, "0.0.0.0", p.listenFor(httpPurpose)); err != nil {
 		return err
 	}
 	return p.run(func(ctx context.Context) error {
 		g := run.NewGroup(ctx)
 		g.Go(stageFrontend, "route", func(ctx context.Context) error { return p.runRoute(ctx, g, r) })
-		p.pushMetrics(g, exporter, w)
+		p.pushMetrics(g, exporter.ExporterConfig, w)
 		g.Go(stageWeb, "web", w.Run)
 		return g.Wait()
 	})

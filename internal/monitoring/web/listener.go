@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // listener.go: limits the number of open connections. Excess connections are closed immediately, so that idle clients
-// cannot exhaust the process's file descriptors.
+// cannot exhaust the process's file descriptors. Public addresses have a limit of their own, so that they cannot
+// displace probes and Prometheus.
 
 package web
 
@@ -9,12 +10,15 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"rocketd/remoting"
 )
 
 type limitListener struct {
 	net.Listener
 	limit int64
-	open  atomic.Int64
+
+	private, public atomic.Int64 // open connections
 }
 
 func newLimitListener(l net.Listener, limit int64) *limitListener {
@@ -27,10 +31,14 @@ func (t *limitListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if t.open.Add(1) <= t.limit {
-			return &limitConn{Conn: c, release: sync.OnceFunc(func() { t.open.Add(-1) })}, nil
+		open := &t.private
+		if remoting.IsPublic(remoting.AddrPort(c.RemoteAddr().String()).Addr()) {
+			open = &t.public
 		}
-		t.open.Add(-1)
+		if open.Add(1) <= t.limit {
+			return &limitConn{Conn: c, release: sync.OnceFunc(func() { open.Add(-1) })}, nil
+		}
+		open.Add(-1)
 		_ = c.Close() // over the connection limit; a Close error does not matter
 	}
 }

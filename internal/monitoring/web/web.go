@@ -62,6 +62,7 @@ type Server struct {
 
 	tls     *certs.Server // certificate for HTTPS; nil if only plain HTTP is served
 	onlyTLS bool
+	trust   *remoting.Trust
 
 	metricsNeedTLS bool // a client certificate is the only authentication of /metrics
 }
@@ -129,8 +130,9 @@ func (s *Server) Run(ctx context.Context) error {
 		return nil
 	}
 	server := &http.Server{
-		Handler: s.withTLSState(s.handler()), ConnContext: withConn, ErrorLog: stdlog.New(io.Discard, "", 0), MaxHeaderBytes: maxHeaderBytes,
+		Handler: s.withTLSState(s.rejectUntrusted(s.handler())), ErrorLog: stdlog.New(io.Discard, "", 0), MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
+		ConnContext: func(ctx context.Context, nc net.Conn) context.Context { return s.withTrust(withConn(ctx, nc), nc) },
 	}
 	ended := make(chan struct{})
 	running := context.AfterFunc(ctx, func() {

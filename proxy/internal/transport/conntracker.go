@@ -33,6 +33,9 @@ type Conn struct {
 	nc       net.Conn
 	slot     *remoting.ConnSlot
 	incoming incoming
+
+	untrusted       error // the response to all calls of a client outside the trusted networks; else nil
+	recordUntrusted sync.Once
 }
 
 // pollable is the part of syscall.RawConn that the tracker uses. Control fails once the connection is closed.

@@ -65,6 +65,7 @@ func (h *handshaker) ServerHandshake(nc net.Conn) (net.Conn, credentials.AuthInf
 		return nil, nil, h.reject(nc, stream, slot.Remote, err)
 	}
 	conn := &Conn{AuthInfo: security, Remote: slot.Remote, Local: nc.LocalAddr().String(), Backlog: &Backlog{budget: &h.budget}, nc: nc, slot: slot}
+	conn.untrusted = slot.Untrusted()
 	h.tracker.add(conn)
 	return stream, conn, nil
 }
@@ -78,6 +79,8 @@ func (h *handshaker) reject(nc, stream net.Conn, peer string, err error) error {
 		return err
 	case errors.Is(err, remoting.ErrTooManyConnections):
 		cause = diagnostics.CauseConnLimit
+	case errors.Is(err, remoting.ErrUntrusted):
+		cause, reason = diagnostics.CauseUntrusted, remoting.UntrustedReason
 	case errors.Is(err, remoting.ErrProxyHeader):
 		cause, reason, detail = diagnostics.CauseProxyProtocol, remoting.ErrProxyHeader.Error(), err
 	case stream != nil:
@@ -101,6 +104,9 @@ func (h *handshaker) reject(nc, stream net.Conn, peer string, err error) error {
 // negotiate returns ErrRemotingClient together with the stream, whose AuthInfo is then nil unless it uses TLS.
 func (h *handshaker) negotiate(nc net.Conn, slot *remoting.ConnSlot) (net.Conn, credentials.AuthInfo, error) {
 	first, err := slot.Identify(nc)
+	if socket := nc; slot.Untrusted() != nil {
+		h.cfg.Clock.AfterFunc(remoting.UntrustedLifetime, func() { _ = socket.Close() }) // it may be closed already
+	}
 	if len(first) > 0 {
 		nc = certs.Unread(nc, first)
 	} else if err == nil {

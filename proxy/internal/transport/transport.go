@@ -20,6 +20,7 @@ import (
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
@@ -40,6 +41,8 @@ type Config struct {
 	LimitLargeRequests bool
 	StreamWindowBytes  int64
 
+	// OnCall runs when the headers of an admitted call arrive. It must not block, and may be nil.
+	OnCall tap.ServerInHandle
 	// OnRemoting takes over the connection of a remoting client and its slot, or returns the reason to close it.
 	OnRemoting func(nc net.Conn, slot *remoting.ConnSlot, isTLS bool) error
 }
@@ -66,7 +69,7 @@ func New(cfg Config) *Transport {
 // The workers run from grpc.NewServer until the server is stopped.
 func (t *Transport) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.Creds(&handshaker{t}),
+		grpc.Creds(&handshaker{t}), grpc.InTapHandle(t.admitCall),
 		grpc.ForceServerCodecV2(codec{encoding.GetCodecV2(grpcproto.Name)}),
 		grpc.UnknownServiceHandler(t.rejectUnknownMethod),
 		grpc.NumStreamWorkers(streamWorkers),
@@ -93,12 +96,16 @@ func (t *Transport) Register(server *grpc.Server, service grpc.ServiceDesc, impl
 		service.Methods[i].Handler = func(impl any, ctx context.Context, read func(any) error, next grpc.UnaryServerInterceptor) (resp any, err error) {
 			growStack(0)
 			defer func() { t.recordError(ctx, method.MethodName, err) }()
+			conn := ConnOf(ctx)
+			if conn.untrusted != nil { // admitCall lets only health checks through
+				return method.Handler(impl, ctx, skipRequest, next)
+			}
 			if stream, ok := grpc.ServerTransportStreamFromContext(ctx).(rawStream); ok && t.large != nil {
 				r := &largeRequest{largeRequests: t.large, stream: stream}
 				defer r.release()
 				return method.Handler(impl, ctx, func(req any) error { return r.read(ctx, read, req) }, next)
 			}
-			return method.Handler(impl, ctx, func(req any) error { return ConnOf(ctx).incoming.await(read, req) }, next)
+			return method.Handler(impl, ctx, func(req any) error { return conn.incoming.await(read, req) }, next)
 		}
 	}
 	service.Streams = slices.Clone(service.Streams)

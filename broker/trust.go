@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// trust.go: the Broker's facts for trustedNetworks: its addresses, its peers, and whether it authenticates clients.
+
+package broker
+
+import (
+	"strings"
+
+	"rocketd/broker/internal/registrar"
+	"rocketd/remoting"
+)
+
+// ApplyTrust sets Trust and Authenticated. Call it after WithDLedger, which lists the DLedger peers as voters.
+func (c *Config) ApplyTrust() {
+	servers := append(c.AdvertisedAddrs(), c.BrokerIP2, c.NamesrvAddr, c.ElectionVoters, c.ControllerAddr, c.HAMasterAddress)
+	c.Trust, _ = remoting.NewTrust(c.TrustedNetworks, servers...) // Validate reports the error
+	switch {
+	case c.AuthenticationDryRun || (!c.AuthenticationEnabled && !c.ACLEnable):
+		c.Authenticated = c.AdmitsOnlyCertificates()
+	case c.usesPlainACL():
+		c.Authenticated = true
+	default: // whitelisted requests need no signature, and on the gRPC port no certificate either
+		c.Authenticated = strings.Trim(c.AuthenticationWhitelist, ", ") == ""
+	}
+}
+
+// AdvertisedAddrs returns the default address, and those that brokerAddr names for single networks.
+func (c *Config) AdvertisedAddrs() []string {
+	addrs := []string{c.AdvertisedAddr()}
+	_, byNetwork, _ := registrar.ParseBrokerAddr(c.BrokerAddr, c.ListenPort) // Validate reports the error
+	for _, entry := range byNetwork {
+		addrs = append(addrs, entry.Addr)
+	}
+	return addrs
+}
