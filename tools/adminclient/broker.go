@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// broker.go: queries for a Broker's status, statistics and configuration. Codes: 21, 26, 315, 319, 328, 907.
+// broker.go: queries for a Broker's status, statistics and configuration. Codes: 21, 26, 201, 315, 319, 328, 907.
 
 package adminclient
 
@@ -22,6 +22,11 @@ func (a *Admin) Counted(addr, name, key string) (*protocol.StatsData, error) {
 // TopicsAt returns the configuration of all topics on a Broker.
 func (a *Admin) TopicsAt(addr string) (*protocol.TopicConfigTable, error) {
 	return Decode[protocol.TopicConfigTable](a.CallBroker(addr, Request(protocol.GetAllTopicConfig, protocol.Empty{})))
+}
+
+// GroupsAt returns the configuration of all consumer groups on a Broker.
+func (a *Admin) GroupsAt(addr string) (*protocol.GroupConfigTable, error) {
+	return Decode[protocol.GroupConfigTable](a.CallBroker(addr, Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
 }
 
 // ProducersAt returns the producers that are connected to a Broker.

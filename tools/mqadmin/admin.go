@@ -233,6 +233,9 @@ Further commands in rocketd:
    drainBroker                         Empty a replica group before it is removed.
    scrub                               Check all files of Brokers for damage, and wait for the repairs.
    resources                           Export, compare or apply a file of topics, groups and users.
+   updateNamespace                     Declare a namespace, which then has its own topics and groups.
+   deleteNamespace                     Remove a namespace's declaration. Its topics and groups remain.
+   namespaceList                       List the namespaces that are declared or in use.
    resolveTransaction                  List, commit or roll back undecided transactions.
    skipUnreadableMessage               Let an ordered group skip the unreadable message at which it waits.
    updateAclConfig                     Create or update an ACL 1.0 account.
@@ -263,7 +266,7 @@ func Names() []string {
 func allCommands() []*command {
 	own := []*command{
 		doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand(), scrubCommand(), skipUnreadableCommand(),
-		resolveTransactionCommand(),
+		resolveTransactionCommand(), updateNamespaceCommand(), deleteNamespaceCommand(), namespaceListCommand(),
 	}
 	return slices.Concat(commands, plainACLCommands(), own)
 }

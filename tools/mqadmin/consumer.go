@@ -29,6 +29,7 @@ func consumerProgressCommand() *command {
 			{short: "t", long: "topicName", arg: true, text: "topic name"},
 			{short: "s", long: "showClientIP", arg: true, text: "Show Client IP per Queue"},
 			{short: "c", long: "cluster", arg: true, text: "Cluster name or lmq parent topic, lmq is used to find the route."},
+			namespaceOption,
 		},
 	}
 }
@@ -36,21 +37,26 @@ func consumerProgressCommand() *command {
 func consumerProgress(s *session, o parsedOptions) error {
 	s.Timeout = statsTimeout
 	if !o.has("g") {
-		return s.allGroups()
+		return s.allGroups(o)
 	}
+	n, err := s.selectedNamespace(o)
+	if err != nil {
+		return err
+	}
+	group := storedName(n, o.text("g"))
 	cluster := ""
 	if o.has("t") {
 		cluster = o.text("c")
 	}
-	stats, err := s.ConsumeStats(cluster, o.text("g"), o.text("t"))
+	stats, err := s.ConsumeStats(cluster, group, storedName(n, o.text("t")))
 	if err != nil {
 		return err
 	}
 	var owners map[protocol.MessageQueue]string
 	if strings.EqualFold(o["s"], "true") {
-		owners = s.owners(o.text("g"))
+		owners = s.owners(group)
 	}
-	return s.showProgress(progressOf(o.text("g"), stats, owners), owners != nil)
+	return s.showProgress(progressOf(group, stats, owners), owners != nil)
 }
 
 // groupProgress is a consumer group's offsets and lag.
@@ -113,9 +119,9 @@ func (s *session) showProgress(all groupProgress, withIP bool) error {
 }
 
 // allGroups prints a line for each consumer group that has a retry topic.
-func (s *session) allGroups() error {
+func (s *session) allGroups(o parsedOptions) error {
 	s.printf("%-64s  %-6s  %-24s %-5s  %-14s  %-7s  %s\n", "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
-	topics, err := s.AllTopics()
+	topics, err := s.selectedTopics(o)
 	if err != nil {
 		return err
 	}

@@ -141,7 +141,7 @@ func (s *session) userTopics(addr string, special bool) (*protocol.TopicConfigTa
 }
 
 func (s *session) userGroups(addr string) (*protocol.GroupConfigTable, error) {
-	table, err := adminclient.Decode[protocol.GroupConfigTable](s.CallBroker(addr, adminclient.Request(protocol.GetAllSubscriptionGroupConfig, protocol.Empty{})))
+	table, err := s.GroupsAt(addr)
 	if err != nil {
 		return nil, err
 	}

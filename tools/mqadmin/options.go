@@ -216,7 +216,8 @@ func (p *parser) byShort(name string) *option {
 	return nil
 }
 
-// matching returns the option with that long name, or else all options whose long names have it as a prefix.
+// matching returns the option with that long name, or else all options whose long names have it as a prefix. An extension
+// does not make the abbreviation of one of Java's options ambiguous.
 func (p *parser) matching(name string) []*option {
 	var found []*option
 	for i := range p.options {
@@ -226,6 +227,9 @@ func (p *parser) matching(name string) []*option {
 		case name != "" && strings.HasPrefix(o.long, name):
 			found = append(found, o)
 		}
+	}
+	if slices.ContainsFunc(found, func(o *option) bool { return !o.extension }) {
+		return slices.DeleteFunc(found, func(o *option) bool { return o.extension })
 	}
 	return found
 }

@@ -54,6 +54,7 @@ type resourcesSession struct {
 	minGroups uint64
 
 	attempt adminclient.Admin // a new copy for each attempt, because an Admin skips the NameServers that have failed
+	slaves  []string          // the addresses of this attempt's slaves
 	changes []resources.Change
 }
 
@@ -67,7 +68,7 @@ func runResources(s *session, o parsedOptions) error {
 		return err
 	}
 	for reported := ""; ; {
-		r.attempt = s.Admin
+		r.attempt, r.slaves = s.Admin, nil
 		r.attempt.Timeout, r.attempt.Fail = resourcesTimeout, s.warn
 		err := action()
 		if err == nil || adminclient.CodeOf(err) == protocol.InvalidParameter || s.Clock.Since(s.started) >= r.wait {
@@ -137,9 +138,10 @@ func (r *resourcesSession) masters() (masters []*resources.Broker, err error) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		addr := info.BrokerAddrTable[name].BrokerAddrs[adminclient.MasterID]
 		if addr == "" {
-			err = errors.Join(err, fmt.Errorf("%s has no master; if it was removed for good, decommission it with doctor --dismiss", name))
+			err = errors.Join(err, errNoMaster(name))
 			continue
 		}
+		r.slaves = append(r.slaves, slavesOf(info, name)...)
 		masters = append(masters, &resources.Broker{Cluster: cluster, Name: name, Call: func(req *protocol.Command) (*protocol.Command, error) {
 			return r.attempt.CallBroker(addr, req)
 		}})
@@ -156,7 +158,7 @@ func (r *resourcesSession) export() error {
 		return err
 	}
 	for _, b := range masters {
-		if err := b.Read(); err != nil {
+		if err := cmp.Or(b.Read(), b.ReadNamespaces()); err != nil {
 			return err
 		}
 		err := b.ReadUsers()
@@ -228,10 +230,10 @@ func backUpFile(path string) (name string, err error) {
 	}
 }
 
-// plan returns the changes of all masters that could be read, topics last, and an error for each other replica group.
+// plan returns the changes of all masters that could be read, namespaces first and topics last, and an error for each other replica group.
 func (r *resourcesSession) plan() (masters []*resources.Broker, changes []resources.Change, err error) {
 	masters, err = r.masters()
-	var topics []resources.Change
+	var namespaces, topics []resources.Change
 	for _, b := range masters {
 		own, failed := b.Plan(r.file, r.options)
 		if err = errors.Join(err, failed); errors.Is(failed, resources.ErrNoPassword) {
@@ -239,13 +241,31 @@ func (r *resourcesSession) plan() (masters []*resources.Broker, changes []resour
 		} else if failed != nil {
 			continue
 		}
+		declared := 0
+		for declared < len(own) && own[declared].Kind == resources.KindNamespace {
+			declared++
+		}
 		first := slices.IndexFunc(own, func(c resources.Change) bool { return c.Kind == resources.KindTopic })
 		if first < 0 {
 			first = len(own)
 		}
-		changes, topics = append(changes, own[:first]...), append(topics, own[first:]...)
+		namespaces, changes, topics = append(namespaces, own[:declared]...), append(changes, own[declared:first]...), append(topics, own[first:]...)
 	}
-	return masters, append(changes, topics...), err
+	return masters, slices.Concat(namespaces, changes, topics), err
+}
+
+// checkNamespaces returns an error if changes declare a namespace and some server cannot follow. incomplete is the error of plan.
+func (r *resourcesSession) checkNamespaces(changes []resources.Change, incomplete error) error {
+	if len(changes) == 0 || changes[0].Kind != resources.KindNamespace {
+		return nil
+	}
+	err := errors.Join(incomplete, r.attempt.CheckNamespaceSupport(nil, r.slaves))
+	for _, c := range changes {
+		if c.Kind == resources.KindNamespace && c.Action == resources.Keep {
+			err = errors.Join(err, fmt.Errorf("%s: the namespace %s cannot be declared: %s", c.Broker, c.Name, c.Detail))
+		}
+	}
+	return err
 }
 
 func (r *resourcesSession) diff() error {
@@ -270,6 +290,9 @@ type resourceChanges struct {
 
 func (r *resourcesSession) apply() error {
 	masters, changes, err := r.plan()
+	if err := r.checkNamespaces(changes, err); err != nil {
+		return nothingChanged(err)
+	}
 	kept := map[string]bool{} // what an earlier attempt has reported
 	for _, c := range r.changes {
 		kept[c.String()] = c.Action == resources.Keep

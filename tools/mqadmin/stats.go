@@ -25,6 +25,7 @@ func statsAllCommand() *command {
 		options: []option{
 			{short: "a", long: "activeTopic", text: "print active topic only"},
 			{short: "t", long: "topic", arg: true, text: "print select topic only"},
+			namespaceOption,
 		},
 	}
 }
@@ -41,17 +42,22 @@ type traffic struct {
 }
 
 func statsAll(s *session, o parsedOptions) error {
+	n, err := s.selectedNamespace(o)
+	if err != nil {
+		return err
+	}
+	only := storedName(n, o["t"])
 	topics, err := s.AllTopics()
 	if err != nil {
 		return err
 	}
 	s.printf("%-64s  %-64s %12s %11s %11s %14s %14s\n", "#Topic", "#Consumer Group", "#Accumulation", "#InTPS", "#OutTPS", "#InMsg24Hour", "#OutMsg24Hour")
 	all := []traffic{}
-	if o["t"] != "" && !slices.Contains(topics, o["t"]) {
-		s.fail(fmt.Errorf("no name server knows the topic %s", o["t"]))
+	if only != "" && !slices.Contains(topics, only) {
+		s.fail(fmt.Errorf("no name server knows the topic %s", only))
 	}
 	for i, topic := range topics {
-		if message.IsRetryTopic(topic) || message.IsDLQTopic(topic) || o["t"] != "" && o["t"] != topic {
+		if message.IsRetryTopic(topic) || message.IsDLQTopic(topic) || (only != "" && only != topic) || !n.HasTopic(topic) {
 			continue
 		}
 		if s.timedOut(func() string { return fmt.Sprintf("topic %d of %d", i+1, len(topics)) }) {
@@ -138,6 +144,7 @@ func brokerConsumeStatsCommand() *command {
 			{short: "t", long: "timeoutMillis", arg: true, text: "request timeout Millis"},
 			{short: "l", long: "level", arg: true, text: "threshold of print diff"},
 			{short: "o", long: "order", arg: true, text: "order topic"},
+			namespaceOption,
 		},
 	}
 }
@@ -165,16 +172,24 @@ func brokerConsumeStats(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
+	n, err := s.selectedNamespace(o)
+	if err != nil {
+		return err
+	}
 	list, err := s.AllConsumeStats(o.text("b"), compat.ParseBool(o.text("o")))
 	if err != nil {
 		return err
 	}
 	s.printf("%-64s  %-64s  %-32s  %-4s  %-20s  %-20s  %-20s  %s\n", "#Topic", "#Group", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset", "#Diff", "#LastTime")
-	result := brokerProgress{DiffTotal: list.TotalDiff}
+	result, selectedDiff := brokerProgress{DiffTotal: list.TotalDiff}, int64(0)
 	for _, groups := range list.ConsumeStatsList {
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, stats := range groups[group] {
 				progress := progressOf(group, &stats, nil)
+				if !n.HasGroup(group) {
+					continue
+				}
+				selectedDiff += progress.DiffTotal
 				progress.Queues = slices.DeleteFunc(progress.Queues, func(q queueProgress) bool { return q.Diff < atLeast || q.LastTimeMs <= 0 })
 				for _, q := range progress.Queues {
 					s.printf("%-64s  %-64s  %-32s  %-4d  %-20d  %-20d  %-20d  %s\n", truncate(q.Topic, 64), group, truncate(q.BrokerName, 32), q.QueueID,
@@ -184,6 +199,9 @@ func brokerConsumeStats(s *session, o parsedOptions) error {
 			}
 		}
 	}
-	s.printf("\nDiff Total: %d\n", list.TotalDiff)
+	if n != nil {
+		result.DiffTotal = selectedDiff
+	}
+	s.printf("\nDiff Total: %d\n", result.DiffTotal)
 	return s.report(result)
 }

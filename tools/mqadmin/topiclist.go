@@ -16,7 +16,7 @@ import (
 func topicListCommand() *command {
 	return &command{
 		name: "topicList", class: "TopicListSubCommand", text: "Fetch all topic list from name server.", run: topicList,
-		options: []option{{short: "c", long: "clusterModel", text: "clusterModel"}},
+		options: []option{{short: "c", long: "clusterModel", text: "clusterModel"}, namespaceOption},
 	}
 }
 
@@ -29,9 +29,9 @@ type topicConsumers struct {
 
 func topicList(s *session, o parsedOptions) error {
 	if o.has("c") {
-		return s.listTopicConsumers()
+		return s.listTopicConsumers(o)
 	}
-	topics, err := s.AllTopics()
+	topics, err := s.selectedTopics(o)
 	if err != nil {
 		return err
 	}
@@ -41,13 +41,13 @@ func topicList(s *session, o parsedOptions) error {
 	return s.report(topics)
 }
 
-func (s *session) listTopicConsumers() error {
+func (s *session) listTopicConsumers(o parsedOptions) error {
 	info, err := s.Clusters()
 	if err != nil {
 		return err
 	}
 	s.printf("%-20s  %-48s  %-48s\n", "#Cluster Name", "#Topic", "#Consumer Group")
-	topics, err := s.AllTopics()
+	topics, err := s.selectedTopics(o)
 	if err != nil {
 		return err
 	}

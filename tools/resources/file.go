@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package resources keeps the topics, consumer groups and users of Brokers as a YAML file declares them
-// (docs/resources.md). It uses only requests that Apache RocketMQ also serves.
+// Package resources keeps the namespaces, topics, consumer groups and users of Brokers as a YAML file declares them
+// (docs/resources.md). Except for namespaces, it uses only requests that Apache RocketMQ also serves.
 //
 // file.go: the file's format and its validation.
 package resources
@@ -29,6 +29,8 @@ import (
 // File is a resources file. Here and in its entries, a nil or empty field keeps the Broker's value. Entries may share
 // their lists, which must not be modified.
 type File struct {
+	Namespaces []Namespace `yaml:"namespaces,omitempty"`
+
 	Topics []Topic `yaml:"topics,omitempty"`
 	Groups []Group `yaml:"groups,omitempty"`
 	Users  []User  `yaml:"users,omitempty"`
@@ -103,6 +105,9 @@ func Load(path string) (*File, error) {
 	if d.parse(text, f); len(d.problems) > 0 { // the checks below would report the values that failed to decode again
 		return nil, errors.Join(d.problems...)
 	}
+	for i := range f.Namespaces {
+		d.checkNamespace(&f.Namespaces[i])
+	}
 	for i := range f.Topics {
 		d.checkTopic(&f.Topics[i])
 	}
@@ -115,7 +120,7 @@ func Load(path string) (*File, error) {
 	return f, errors.Join(d.problems...)
 }
 
-// checkName reports a missing, invalid or duplicate name. entry is the topic, group or user.
+// checkName reports a missing, invalid or duplicate name. entry is the namespace, topic, group or user.
 func (d *decoder) checkName(kind string, entry any, name *string, invalid error, system bool) {
 	key := [2]string{kind, *name}
 	switch first, duplicate := d.lines[key]; {

@@ -18,10 +18,11 @@ import (
 
 // The values of Change.Kind.
 const (
-	KindGroup  = "group"
-	KindUser   = "user"
-	KindPolicy = "policy"
-	KindTopic  = "topic"
+	KindNamespace = "namespace"
+	KindGroup     = "group"
+	KindUser      = "user"
+	KindPolicy    = "policy"
+	KindTopic     = "topic"
 )
 
 // The values of Change.Action.
@@ -71,12 +72,15 @@ type planner struct {
 	err     error
 }
 
-// Plan reads a Broker and returns its differences from f in the order in which to apply them. Topics come after groups and
-// users: consumers find a Broker through its topics, and would auto-create their groups with the default settings.
+// Plan reads a Broker and returns its differences from f in the order in which to apply them. Namespaces come first.
+// Topics come last: consumers find a Broker through its topics, and would auto-create their groups with the default settings.
 func (b *Broker) Plan(f *File, o Options) ([]Change, error) {
 	err := b.Read()
 	if err == nil && (len(f.Users) > 0 || slices.Contains(o.Prune, KindUser)) {
 		err = b.ReadUsers()
+	}
+	if err == nil && len(f.Namespaces) > 0 {
+		err = b.ReadNamespaces()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: failed to read the topics, groups and users: %w", b.Name, remark{err})
@@ -88,6 +92,9 @@ func (b *Broker) Plan(f *File, o Options) ([]Change, error) {
 func (b *Broker) Compare(f *File, o Options) ([]Change, error) {
 	p := &planner{Broker: b, Options: o}
 	topics, groups, users := maps.Clone(b.topics), maps.Clone(b.groups), maps.Clone(b.users)
+	for _, n := range f.Namespaces {
+		p.namespace(n)
+	}
 	for _, g := range f.Groups {
 		p.group(g)
 		delete(groups, g.Name)

@@ -35,6 +35,9 @@ type Broker struct {
 	groups map[string]*protocol.GroupConfig // without system groups
 	users  acl.Table
 
+	namespaces      map[string]protocol.NamespaceInfo
+	lacksNamespaces bool // the Broker does not support them
+
 	retriesStartOffsets bool // the last response to a change had rpc.ExtRetriesStartOffsets
 }
 
@@ -96,7 +99,7 @@ func Export(masters []*Broker) *File {
 			users[name] = exportUser(account)
 		}
 	}
-	f := &File{sortedValues(topics), sortedValues(groups), sortedValues(users)}
+	f := &File{exportNamespaces(masters), sortedValues(topics), sortedValues(groups), sortedValues(users)}
 	for i := range f.Topics {
 		t := &f.Topics[i]
 		if *t.Queues = max(*t.Queues, *t.WriteQueues, 1); *t.WriteQueues == *t.Queues {
