@@ -113,7 +113,7 @@ func TestEveryPageInEveryViewport(t *testing.T) {
 		"", "groups", "group?name=billing", s.get("group?name=billing").link("@4211"), "message?id=" + id, "offsets?group=billing", "topics", "topic?name=orders",
 		"search?q=il", "messages?topic=orders&text=:139", "dead?group=mailer", "waiting", "brokers", done, "help", "login", "missing",
 		"topic-settings?name=orders", "group-settings?name=billing", "send?topic=orders", "tail?topic=orders&key=order-1399", "producers", "broker?q=flush&addr=" + s.broker,
-		"content?id=" + id, "users", "user?name=app", s.get("").link("Dismiss"), "charts?group=billing&range=24h",
+		"content?id=" + id, "namespaces", "users", "user?name=app", s.get("").link("Dismiss"), "charts?group=billing&range=24h",
 		"trace?group=mailer&key=" + id,
 	}
 	for _, script := range []bool{true, false} {

@@ -60,6 +60,7 @@ var pages = map[string]func(*request) (*page, error){
 	"GET waiting":        (*request).pending,
 	"GET brokers":        (*request).brokers,
 	"GET routes":         (*request).routes,
+	"GET namespaces":     (*request).namespaces,
 	"GET changes":        (*request).changes,
 	"GET dismiss":        (*request).dismissPage,
 	"GET tail":           (*request).tail,

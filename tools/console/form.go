@@ -93,7 +93,7 @@ func (rq *request) returnToForm(failure error) (*page, error) {
 var formPages = map[string]func(*request) (*page, error){
 	"topic-settings": (*request).topicSettings, "group-settings": (*request).groupSettings, "offsets": (*request).offsets,
 	"send": (*request).sendPage, "broker": (*request).brokerSettings, "user": (*request).account, "dead": (*request).dead,
-	"message": (*request).message, "dismiss": (*request).dismissPage,
+	"message": (*request).message, "dismiss": (*request).dismissPage, "namespaces": (*request).namespaces,
 }
 
 // fill puts submitted values into a section's form and opens the section. A password is never sent back.

@@ -31,8 +31,9 @@ func (rq *request) groupOrder() func(a, b *doctor.Group) int {
 }
 
 func (rq *request) groups() (*page, error) {
-	filter, matches := rq.filter()
-	all := slices.DeleteFunc(slices.Clone(rq.cluster.Groups), func(g *doctor.Group) bool { return !matches(g.Name) })
+	fields, selected := rq.namespaceFilter()
+	filter, matches := rq.filter(fields...)
+	all := slices.DeleteFunc(slices.Clone(rq.cluster.Groups), func(g *doctor.Group) bool { return !matches(g.Name) || !selected.HasGroup(g.Name) })
 	if order := rq.groupOrder(); order != nil {
 		slices.SortStableFunc(all, order)
 	}

@@ -47,6 +47,7 @@ var actions = map[int32]protocol.Actions{
 	protocol.GetConsumerRunningInfo:    protocol.Get,
 	protocol.GetLiteGroupInfo:          protocol.Get,
 	protocol.GetLiteTopicInfo:          protocol.Get,
+	protocol.GetNamespaces:             protocol.Get,
 	protocol.GetTopicStatsInfo:         protocol.Get,
 	protocol.QueryConsumeTimeSpan:      protocol.Get,
 	protocol.ViewBrokerStatsData:       protocol.Get,

@@ -39,6 +39,7 @@ var planners = map[string]func(*request) (*plan, error){
 	"deleteTopic": (*request).planDeleteTopic,
 	"group":       (*request).planGroup,
 	"deleteGroup": (*request).planDeleteGroup,
+	"namespace":   (*request).planNamespace,
 	"config":      (*request).planBrokerConfig,
 	"user":        (*request).planUser,
 	"deleteUser":  (*request).planDeleteUser,

@@ -14,10 +14,14 @@ import (
 
 // navigation returns the navigation bar. It includes Routes only if the cluster uses cross-cluster replication.
 func (rq *request) navigation() []cell {
-	if rq.cluster == nil || rq.cluster.Region == "" {
-		return navLinks
+	var optional []cell
+	if rq.cluster != nil && len(rq.cluster.Namespaces) > 0 {
+		optional = append(optional, cell{Text: i18n.T("Namespaces"), Link: "namespaces"})
 	}
-	return slices.Insert(slices.Clone(navLinks), len(navLinks)-1, cell{Text: i18n.T("Routes"), Link: "routes"})
+	if rq.cluster != nil && rq.cluster.Region != "" {
+		optional = append(optional, cell{Text: i18n.T("Routes"), Link: "routes"})
+	}
+	return slices.Insert(slices.Clone(navLinks), len(navLinks)-1, optional...)
 }
 
 func (rq *request) routes() (*page, error) {

@@ -33,10 +33,13 @@ func worstLag(t *doctor.Topic) int64 {
 
 func (rq *request) topics() (*page, error) {
 	system := rq.form.Get("kind") == "system"
-	s, matches := rq.filter(field{Label: i18n.T("Show"), Name: "kind", Value: rq.form.Get("kind"), Options: []option{
+	fields, selected := rq.namespaceFilter()
+	s, matches := rq.filter(append(fields, field{Label: i18n.T("Show"), Name: "kind", Value: rq.form.Get("kind"), Options: []option{
 		{"", i18n.T("user topics")}, {"system", i18n.T("system topics")},
-	}})
-	all := slices.DeleteFunc(slices.Clone(rq.cluster.Topics), func(t *doctor.Topic) bool { return t.System != system || !matches(t.Name) })
+	}})...)
+	all := slices.DeleteFunc(slices.Clone(rq.cluster.Topics), func(t *doctor.Topic) bool {
+		return t.System != system || !matches(t.Name) || !selected.HasTopic(t.Name)
+	})
 	if rq.form.Get("sort") != "name" {
 		slices.SortFunc(all, func(a, b *doctor.Topic) int {
 			return cmp.Or(cmp.Compare(worstLag(b), worstLag(a)), cmp.Compare(a.Name, b.Name))
@@ -58,6 +61,7 @@ func (rq *request) topics() (*page, error) {
 	if rq.mayChange() {
 		p.Actions = []cell{{Text: i18n.T("Create topic…"), Link: "topic-settings"}}
 	}
+	p.Actions = append(p.Actions, cell{Text: i18n.T("Namespaces"), Link: "namespaces"})
 	return p, nil
 }
 

@@ -91,9 +91,9 @@ func delayIgnored(_ *Snapshot, a Discards) *Finding {
 
 func settingIgnored(_ *Snapshot, a Discards) *Finding {
 	switch a.Cause {
-	case diagnostics.IgnoredNamespace:
-		return observation(i18n.T("namespaceV2={1} does not separate topics or groups", a.Remark), a.lastSeen(),
-			i18n.T("Give each environment its own topic and group names, or its own cluster."))
+	case diagnostics.IgnoredNamespace: // only from Brokers of 0.3.0
+		return observation(i18n.T("a Broker of an earlier release ignores namespaceV2={1}", a.Remark), a.lastSeen(),
+			i18n.T("Upgrade all servers, and declare the namespace with mqadmin updateNamespace."))
 	case diagnostics.IgnoredFilter:
 		return observation(i18n.T("gets all messages of {1}, because its filter is invalid", a.Topic), a.evidence(), i18n.T("Correct the expression."))
 	}

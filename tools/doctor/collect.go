@@ -86,6 +86,7 @@ func Diagnose(a adminclient.Admin, prev *Snapshot, limits Thresholds) *Snapshot 
 	l.keepUnresponsive()
 	l.sortTopics()
 	l.compareResources()
+	l.readNamespaces()
 	l.queryGroups()
 	l.sumDiscards()
 	l.Work = a.Clock.Since(began)

@@ -6,8 +6,6 @@
 package doctor
 
 import (
-	"strconv"
-
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -47,24 +45,6 @@ func listenersDiffer(_ *Snapshot, g *Group) *Finding {
 		Level: Warning, What: i18n.T("consumers mix orderly and concurrent listeners, so some queues are consumed out of order"),
 		Evidence: i18n.T("{1} has an orderly listener, but {2} a concurrent one.", orderly.id, concurrent.id),
 		Remedy:   i18n.T("Use the same kind of listener in all consumers."), Command: i18n.Command("consumerStatus", "-g", g.Name),
-	}
-}
-
-func namespacesDiffer(_ *Snapshot, g *Group) *Finding {
-	namespace := func(m *member) string {
-		if m.Properties["messageModel"] == "" { // only Java remoting clients report their settings
-			return ""
-		}
-		return strconv.Quote(string(m.Properties["namespaceV2"]))
-	}
-	a, b := g.reported.twoWith(namespace)
-	if a == nil {
-		return nil
-	}
-	return &Finding{
-		Level: Warning, What: i18n.T("consumers of different namespaces share the group, so they get each other's messages"),
-		Evidence: i18n.T("{1} has namespaceV2={2}, but {3} has {4}. namespaceV2 does not separate topics or groups.", a.id, namespace(a), b.id, namespace(b)),
-		Remedy:   i18n.T("Give each environment its own topic and group names, or its own cluster."), Command: i18n.Command("consumerStatus", "-g", g.Name),
 	}
 }
 

@@ -68,6 +68,9 @@ func (s *Snapshot) describeFailedQueries() {
 	if names := namesWhere(s.AllServing(), func(b *Broker) (string, bool) { return b.Name, responds(b) && b.undecidedErr != nil }); names != nil {
 		s.Unchecked = append(s.Unchecked, i18n.T("Transactions that could not be read: {1}", names))
 	}
+	if names := namesWhere(s.Brokers, func(b *Broker) (string, bool) { return b.Name, b.namespacesUnread() }); names != nil {
+		s.Unchecked = append(s.Unchecked, i18n.T("Namespaces that could not be read: {1}", names))
+	}
 	if slices.ContainsFunc(s.noRoute, func(r rejection) bool { return r.Topic == "" && millis(r.LastMs) <= s.limits.FailureWindow }) {
 		s.Unchecked = append(s.Unchecked, i18n.T("Some missing topics: clients request more of them than a NameServer records"))
 	}

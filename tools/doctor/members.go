@@ -22,6 +22,8 @@ type NameServer struct {
 
 	errSince time.Time // since when the NameServer has been down; zero if unknown
 	info     *diagnostics.ClusterInfo
+
+	lacksNamespaces bool // set only while a namespace is declared
 }
 
 func (ns *NameServer) uptime() time.Duration {

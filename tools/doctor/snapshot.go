@@ -47,6 +47,9 @@ type Snapshot struct {
 	Controllers   []*Controller   // the quorums that Brokers in controller mode name
 	ReplicaGroups []*ReplicaGroup // the groups with an elected master, sorted by name
 
+	Namespaces      []Namespace                            // sorted by cluster and name
+	NamespaceTables map[string]adminclient.NamespaceTables // by cluster
+
 	firstAt       time.Time // time of the first snapshot
 	serving       map[string]*Broker
 	groups        map[string]*Group
@@ -133,6 +136,8 @@ type Broker struct {
 	ignored      ignoredAttributes
 	lacksTopics  resourceDifference
 	otherGroups  resourceDifference
+
+	namespacesErr error // why a master's namespaces could not be read
 }
 
 // Number returns an integer from the runtime info, or 0 if it is absent.
