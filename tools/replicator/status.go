@@ -107,6 +107,7 @@ func (r *Route) check(ctx context.Context, target *kvState, s *Status) (err erro
 	if s.Warnings, err = r.checkPatterns(ctx); err != nil {
 		return err
 	}
+	r.checkNamespaces(ctx, s)
 	var mu sync.Mutex
 	err = each(r.topicNames(target, nil), func(name string) error {
 		warning, err := r.checkSharding(ctx, name, target.mapping(r.cfg.From, name))

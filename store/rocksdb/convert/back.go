@@ -40,7 +40,7 @@ func Back(ctx context.Context, o Options, maxMappings int) (Report, error) {
 		err = c.recoverStore()
 	}
 	if err == nil {
-		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, warnOfGroups, exportAccounts)
+		err = c.run(func(c *conversion) error { return c.checkMappings(maxMappings) }, applyJournals, warnOfGroups, warnOfNamespaces, exportAccounts)
 	}
 	return c.Report, err
 }
