@@ -39,6 +39,15 @@ func (b *Broker) HostFor(client netip.Addr) string {
 // Guard returns the guard that authenticates and authorizes clients, or nil if access control is disabled.
 func (b *Broker) Guard() *auth.Guard { return b.auth.Enforcer() }
 
+// QualifiesNamespace reports whether a namespace is declared with its own stored names.
+func (b *Broker) QualifiesNamespace(ns string) bool { return b.namespaces.Qualifies(ns) }
+
+// TopicOwner returns the namespace that owns a topic with a plain name, or "".
+func (b *Broker) TopicOwner(topic string) string {
+	ns, _ := b.namespaces.OwnerOf(protocol.ResourceTopic, topic)
+	return ns
+}
+
 // withMetadata returns the current Broker or, while that is loading its metadata or has failed to start, the previous one.
 func (m *Member) withMetadata() *Broker {
 	b := m.current.Load()
@@ -54,6 +63,10 @@ func (m *Member) Topic(name string) (*protocol.TopicConfig, bool) {
 func (m *Member) Group(name string) (*protocol.GroupConfig, bool) {
 	return m.withMetadata().Group(name)
 }
+func (m *Member) QualifiesNamespace(ns string) bool {
+	return m.withMetadata().QualifiesNamespace(ns)
+}
+func (m *Member) TopicOwner(topic string) string   { return m.withMetadata().TopicOwner(topic) }
 func (m *Member) Name() string                     { return m.current.Load().Name() }
 func (m *Member) IsMaster() bool                   { return m.current.Load().IsMaster() }
 func (m *Member) AdvertisedAddr() string           { return m.current.Load().AdvertisedAddr() }

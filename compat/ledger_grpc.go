@@ -24,6 +24,10 @@ var grpcLedger = []Entry{
 	{"grpc-any-master", "grpc", Deliberate, "The receive call of a simple consumer gets messages from any master of the topic. " +
 		"The Java Proxy waits only on the Broker that the call names.",
 		"Messages on the other Brokers would wait for several await durations, or forever; see apache/rocketmq-clients#679.", nil},
+	{"grpc-namespaces", "grpc", Deliberate, "A client's namespace selects its topics and consumer groups: a declared one has its own, and an " +
+		"undeclared one gets FORBIDDEN for those of another. A request with two namespaces, or one above 255 bytes, is rejected. " +
+		"The Java Proxy ignores namespaces.",
+		"A consumer in one namespace would take the messages of another.", nil},
 	{"grpc-slaves", "grpc", Deliberate, "A topic route lists each queue once, at its master. Slave addresses are included only if the client lists them among its own endpoints. The Java Proxy in local mode lists all queues again for each slave.", "Clients connect to every endpoint of a route at startup, and a slave may have no gRPC port.", nil},
 	{"grpc-termination", "grpc", Deliberate, "After NotifyClientTermination, only settings on a new Telemetry stream register the client again. The Java Proxy also accepts settings on the old stream.", "The termination can overtake the client's last calls, and subscription.hold would stall the group's queues for a consumer that has stopped.", nil},
 	{"grpc-forward", "grpc", Deliberate, "While a Broker has no write permission for a topic, for example after wipeWritePerm, its gRPC port forwards sends to another Broker, or rejects them if there is none. It also forwards calls addressed to another Broker, and consumers' heartbeats to the other Brokers on its host. The Java Proxy in local mode serves all of these from its own Broker.", "The Go client ignores the permissions in a topic route, so its messages would be lost with the drained Broker, and the other Broker's messages would never be delivered.", nil},

@@ -101,7 +101,7 @@ func (cl *Cluster) Secure(cfg *AccessConfig, toolCredentials func() (remoting.Cr
 	a := &Accounts{cluster: cl, keys: keys, firstPoll: make(chan struct{}), alternate: alternate, state: new(accountsState)}
 	a.guard.Store(&auth.Guard{
 		Accounts: auth.Copy{}.Accounts(), Inner: keys.Signer(), Cluster: cmp.Or(cfg.ClusterName, "DefaultCluster"),
-		Authorize: cfg.AuthorizationEnabled, Unsigned: authnWhitelist, Unasked: authzWhitelist,
+		Authorize: cfg.AuthorizationEnabled, Unsigned: authnWhitelist, Unasked: authzWhitelist, OwnerOf: cl.backend.OwnerOf,
 		Audit: auth.NewAudit(cl.log, wall, auth.DryRun{All: cfg.AuthenticationDryRun, Rights: cfg.AuthorizationDryRun}),
 	})
 	if !cfg.AuthenticationDryRun {
@@ -169,6 +169,10 @@ func (a *Accounts) refresh(ctx context.Context) error {
 	copies, errs := make([]masterAccounts, len(names)), make([]error, len(names))
 	var polls errgroup.Group
 	polls.SetLimit(maxAccountPolls)
+	polls.Go(func() error {
+		_, _ = a.cluster.backend.Namespaces(ctx) // for Guard.OwnerOf; the polls below report the masters that fail
+		return nil
+	})
 	for i, name := range names {
 		polls.Go(func() error {
 			copies[i], errs[i] = a.poll(ctx, brokers[name].BrokerAddrs[0])

@@ -61,7 +61,8 @@ type masterPop struct {
 func (r *receiveCall) popFromAny(ctx context.Context, poll time.Duration, pop popFunc) (*protocol.Command, error) {
 	s := r.server
 	key := watch.Key{
-		Topic: r.topic, Group: r.group, ExpressionType: r.sub.ExpressionType, Expression: r.sub.SubString, User: r.c.user, Masters: r.masters,
+		Topic: r.topic, Group: r.group, ExpressionType: r.sub.ExpressionType, Expression: r.sub.SubString, Masters: r.masters,
+		User: r.c.user, Namespace: scopeIn(ctx).namespace,
 	}
 	if r.lite {
 		key.LiteClient = r.c.name

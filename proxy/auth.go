@@ -114,6 +114,6 @@ func asServer(ctx context.Context) context.Context { return context.WithValue(ct
 
 // clientKey identifies a client. It includes the user because anyone can claim a client id, and would otherwise receive
 // that client's commands and the messages in them.
-type clientKey struct{ id, user string }
+type clientKey struct{ id, user, namespaceHeader string }
 
-func (c *client) key() clientKey { return clientKey{c.name, c.user} }
+func (c *client) key() clientKey { return clientKey{c.name, c.user, c.namespaceHeader} }

@@ -40,6 +40,10 @@ type Brokers interface {
 	// Group returns a consumer group's configuration from the first listed Broker that has it, or else the defaults. An
 	// empty list means all Brokers.
 	Group(ctx context.Context, name string, brokers ...string) (*protocol.GroupConfig, error)
+	// QualifiesNamespace reports whether a namespace is declared with its own stored names.
+	QualifiesNamespace(ctx context.Context, ns string) (bool, error)
+	// TopicOwner returns the namespace that owns a topic with a plain name, or "" if none is known.
+	TopicOwner(ctx context.Context, topic string) string
 	// Close closes all connections to Brokers.
 	Close() error
 }
@@ -134,6 +138,18 @@ func (cl *Cluster) Group(ctx context.Context, name string, brokers ...string) (*
 	return cl.backend.Group(ctx, name, brokers...)
 }
 
+func (cl *Cluster) QualifiesNamespace(ctx context.Context, ns string) (bool, error) {
+	known, err := cl.backend.Namespaces(ctx)
+	return err == nil && known.Qualifies(ns), err
+}
+
+func (cl *Cluster) TopicOwner(ctx context.Context, topic string) (ns string) {
+	if known, err := cl.backend.Namespaces(ctx); err == nil {
+		ns, _ = known.OwnerOf(protocol.ResourceTopic, topic)
+	}
+	return ns
+}
+
 // Broker is a Broker in this process.
 type Broker interface {
 	Handle(ctx context.Context, peer remoting.Peer, req *protocol.Command) (*protocol.Command, error)
@@ -146,6 +162,8 @@ type Broker interface {
 	NameServers() []string
 	Guard() *auth.Guard
 	HostFor(client netip.Addr) string // the host at which that client can reach the Broker
+	QualifiesNamespace(ns string) bool
+	TopicOwner(topic string) string
 }
 
 // localBroker implements Brokers for the Broker in this process.
@@ -178,6 +196,14 @@ func (l *localBroker) Parts(_ context.Context, topic string) ([]Part, error) {
 	return nil, nil
 }
 
+func (l *localBroker) QualifiesNamespace(_ context.Context, ns string) (bool, error) {
+	return l.broker.QualifiesNamespace(ns), nil
+}
+
+func (l *localBroker) TopicOwner(_ context.Context, topic string) string {
+	return l.broker.TopicOwner(topic)
+}
+
 func (l *localBroker) Route(ctx context.Context, topic string, client netip.Addr) (route []Place, err error) {
 	places, err := l.Local.Route(ctx, topic, client)
 	for _, p := range places {
@@ -196,6 +222,9 @@ func request[T any](ctx context.Context, c *client, broker string, code int32, h
 	}
 	if code == protocol.SendMessage && who.hasUniqueID() {
 		req.SetField(protocol.ExtClientInstance, who.id)
+	}
+	if who.scope.sharesNames() {
+		req.SetField("ns", who.scope.namespace)
 	}
 	resp, err := c.server.Brokers.Handle(c.server.brokerContext(ctx), broker, c, req)
 	if err == nil && resp != nil && !diagnostics.IsNormal(req, resp.Code, failure.OfResponse(resp)) {

@@ -43,6 +43,10 @@ type caller struct {
 	recorded    int32  // atomic: 1 if a Broker has rejected, and so recorded, a request of this call
 
 	denial *diagnostics.Denial // why access control has rejected the call
+
+	namespaceHeader string // x-mq-namespace
+	scope           scope  // of the call's request
+	askedTopic      string // the request's topic before its translation
 }
 
 type callerKey struct{}
@@ -70,6 +74,9 @@ func withCaller(ctx context.Context, md metadata.MD) context.Context {
 	if language := protocol.ParseLanguage(first("x-mq-language")); language != protocol.LangUnknown {
 		who.language = language
 	}
+	if values := md["x-mq-namespace"]; len(values) > 0 {
+		who.namespaceHeader = strings.ToValidUTF8(values[0], "\ufffd") // responses repeat it
+	}
 	return context.WithValue(ctx, callerKey{}, who)
 }
 
@@ -79,6 +86,7 @@ func withCallerCopy(ctx context.Context) context.Context {
 	who := callerOf(ctx)
 	return context.WithValue(ctx, callerKey{}, &caller{
 		id: who.id, version: who.version, language: who.language, conn: who.conn, user: who.user, whitelisted: who.whitelisted,
+		namespaceHeader: who.namespaceHeader, scope: who.scope,
 	})
 }
 
@@ -131,7 +139,8 @@ type client struct {
 	pending pendingCommands
 	lite    lite.Subscription
 
-	isConsumer atomic.Bool
+	namespaceHeader string // part of the clientKey
+	isConsumer      atomic.Bool
 
 	mu            sync.Mutex
 	remote, local string
@@ -140,6 +149,7 @@ type client struct {
 	inferred      *protocol.Heartbeat // heartbeat derived from the calls of a client that has sent no settings
 	heartbeat     []byte              // body of the HEART_BEAT sent to Brokers; nil if there is none yet
 	topics        []string            // the topics that the client uses
+	scope         scope               // of the names in settings, inferred, heartbeat and topics
 	out           *outbox             // queues commands for the newest Telemetry stream
 	lastCall      time.Time           // time of the last call
 	session       session
@@ -182,9 +192,9 @@ func (s *Server) client(ctx context.Context) *client {
 	who := callerOf(ctx)
 	s.clients.mu.Lock()
 	defer s.clients.mu.Unlock()
-	c := s.clients.known[clientKey{who.id, who.user}]
+	c := s.clients.known[clientKey{who.id, who.user, who.namespaceHeader}]
 	if c == nil {
-		c = &client{server: s, peerID: remoting.NewPeerID(), name: who.id, user: who.user}
+		c = &client{server: s, peerID: remoting.NewPeerID(), name: who.id, user: who.user, namespaceHeader: who.namespaceHeader}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -112,6 +112,9 @@ func (c *client) checkTransaction(req *protocol.Command) error {
 	if guard := c.server.guard(); guard != nil && !guard.MayDecide(c.user, c.RemoteAddr(), half.GetTopic().GetName()) {
 		return protocol.Errorf(protocol.NoPermission, "the client has no permission to end this transaction")
 	}
+	if c.server.isForeign(c.server.shutdown, c.currentScope(), half.GetTopic().GetName()) { // it registered before the topic had an owner
+		return protocol.Errorf(protocol.NoPermission, "the transaction belongs to another namespace")
+	}
 	id := transactionID{broker: h.BrokerName, id: h.TransactionID, queueOffset: h.TranStateTableOffset, logOffset: h.CommitLogOffset}
 	err = c.sendCommand(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_RecoverOrphanedTransactionCommand{
 		RecoverOrphanedTransactionCommand: &v2.RecoverOrphanedTransactionCommand{Message: half, TransactionId: id.String()},

@@ -64,8 +64,8 @@ func (s *Server) infer(ctx context.Context, c *client, topic string, add func(kn
 	if c.settings != nil || c.session.terminated { // a call that arrives after NotifyClientTermination must not rejoin the group
 		return
 	}
-	if c.inferred == nil {
-		c.inferred = &protocol.Heartbeat{ClientID: c.name}
+	if sc := scopeIn(ctx); c.inferred == nil || c.scope != sc {
+		c.inferred, c.topics, c.scope = &protocol.Heartbeat{ClientID: c.name}, nil, sc
 	}
 	if !add(c.inferred) {
 		return

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// interceptor.go: the gRPC interceptors. They reject a call that fails the access check before its handler sees
-// the request. Java: GrpcMessagingApplication.
+// interceptor.go: the gRPC interceptors. They translate the names of namespaces, and reject a call that fails the access
+// check before its handler sees the request. Java: GrpcMessagingApplication.
 
 package proxy
 
@@ -11,6 +11,7 @@ import (
 	"path"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
@@ -24,11 +25,17 @@ import (
 // isMessaging reports whether a method belongs to RocketMQ's API. Health checks and reflection need no credentials.
 func isMessaging(method string) bool { return strings.HasPrefix(method, "/"+auth.GRPCPrefix) }
 
-// admit returns an error if the caller in ctx has no client id or may not send req.
+// admit translates req to stored names. It returns an error if the caller in ctx has no client id or may not send req.
 func (s *Server) admit(ctx context.Context, req any) error {
-	err := s.checkAccess(ctx, req)
+	err := s.enterNamespace(ctx, req)
+	if err == nil {
+		err = s.checkAccess(ctx, req)
+	}
 	if isBlank(callerOf(ctx).id) {
 		return reject(v2.Code_CLIENT_ID_REQUIRED, "client id cannot be empty")
+	}
+	if err == nil {
+		s.followDeclaration(ctx)
 	}
 	return err
 }
@@ -43,6 +50,9 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	}
 	resp, err = handler(ctx, req)
 	s.recordResponse(ctx, info.FullMethod, req, resp)
+	if who := callerOf(ctx); err == nil {
+		who.scope.toOwn(resp, who.askedTopic)
+	}
 	return resp, err
 }
 
@@ -87,6 +97,7 @@ func (s *Server) interceptStream(impl any, stream grpc.ServerStream, info *grpc.
 	checked := &checkedStream{ServerStream: stream, server: s, ctx: stream.Context(), method: info.FullMethod}
 	if info.IsClientStream { // the handler starts before any request arrives, so check access with an empty one
 		checked.rejected = s.admit(checked.ctx, new(v2.TelemetryCommand))
+		checked.noteNamespace()
 	}
 	if checked.rejected == nil {
 		err = handler(impl, checked)
@@ -116,6 +127,15 @@ type checkedStream struct {
 	req      any             // the latest request
 	ctx      context.Context // holds the caller of the latest request
 	rejected error           // the access check's error, sent to the client when the handler returns
+
+	namespace atomic.Pointer[string] // of a Telemetry stream's commands; nil if it has none
+}
+
+// noteNamespace keeps the namespace of the latest request that has one.
+func (cs *checkedStream) noteNamespace() {
+	if ns := callerOf(cs.ctx).scope.namespace; ns != "" {
+		cs.namespace.Store(new(ns))
+	}
 }
 
 func (cs *checkedStream) Context() context.Context { return cs.ctx }
@@ -125,11 +145,15 @@ func (cs *checkedStream) RecvMsg(req any) error {
 	if err := cs.read(req); err != nil {
 		return err
 	}
-	if cs.server.guard() != nil {
+	isTelemetry := cs.method == v2.MessagingService_Telemetry_FullMethodName
+	if isTelemetry {
 		// do not reuse the caller struct: the previous request may still read it
 		cs.ctx = withCallerCopy(cs.ServerStream.Context())
 	}
 	cs.req, cs.rejected = req, cs.server.admit(cs.ctx, req)
+	if isTelemetry && req.(*v2.TelemetryCommand).GetSettings() != nil {
+		cs.noteNamespace()
+	}
 	return cs.rejected
 }
 
@@ -149,10 +173,22 @@ func (cs *checkedStream) read(req any) error {
 	}
 }
 
-// SendMsg records a receive that has failed. Other goroutines send on a Telemetry stream, so it reads no field for those.
+// SendMsg restores the client's names, and records a receive that has failed. Other goroutines send on a Telemetry stream,
+// so it reads no field for those that RecvMsg writes without synchronization.
 func (cs *checkedStream) SendMsg(resp any) error {
-	if received, ok := resp.(*v2.ReceiveMessageResponse); ok {
-		cs.server.recordResponse(cs.ctx, cs.method, cs.req, received)
+	switch typed := resp.(type) {
+	case *v2.ReceiveMessageResponse:
+		cs.server.recordResponse(cs.ctx, cs.method, cs.req, typed)
+		who := callerOf(cs.ctx)
+		who.scope.toOwn(typed, who.askedTopic)
+	case *v2.TelemetryCommand:
+		if ns := cs.namespace.Load(); ns != nil {
+			own, err := cs.server.ownCommand(cs.ServerStream.Context(), typed, *ns)
+			if err != nil {
+				return err
+			}
+			resp = own
+		}
 	}
 	return cs.ServerStream.SendMsg(resp)
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/protobuf/proto"
 
 	"rocketd/internal/model/publish"
 	"rocketd/internal/model/rpc"
@@ -106,7 +105,7 @@ func (s *Server) checkSend(ctx context.Context, req *v2.SendMessageRequest) ([]P
 	messages := make([]checkedMessage, len(req.Messages))
 	for i, m := range req.Messages {
 		switch limit := s.cfg.MaxMessageSize; {
-		case i > 0 && !proto.Equal(m.GetTopic(), req.Messages[0].GetTopic()):
+		case i > 0 && m.GetTopic().GetName() != name:
 			return nil, nil, reject(v2.Code_MESSAGE_CORRUPTED, "topic in message is not same")
 		case len(m.GetBody()) == 0 && s.cfg.EnableMessageBodyEmptyCheck:
 			return nil, nil, reject(v2.Code_MESSAGE_BODY_EMPTY, "message body cannot be empty")

@@ -45,6 +45,7 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 	c.mu.Lock()
 	if !c.session.terminated {
 		c.settings, c.inferred, c.heartbeat, c.topics, c.out = settings, nil, beat, topics, out
+		c.scope = callerOf(ctx).scope
 	}
 	c.mu.Unlock()
 	if out.reader.sdk() == protocol.LangNodeJS && len(topics) > 1 {
@@ -151,6 +152,10 @@ func topicsOf(settings *v2.Settings) (topics []string) {
 // sendHeartbeat sends a heartbeat to all Brokers that have the topics. It returns as soon as one accepts it, so an
 // unreachable Broker does not block the client.
 func (s *Server) sendHeartbeat(ctx context.Context, c *client, topics []string, beat []byte) error {
+	beat, err := s.withoutForeignTopics(ctx, c, topics, beat)
+	if err != nil {
+		return err
+	}
 	brokers := s.Brokers.Homes(ctx, topics)
 	send := func(ctx context.Context, broker string) error {
 		defer c.leaveIfTerminated()
@@ -267,6 +272,7 @@ func (s *Server) Heartbeat(ctx context.Context, req *v2.HeartbeatRequest) (*v2.H
 
 func (s *Server) heartbeat(ctx context.Context, req *v2.HeartbeatRequest) error {
 	c := s.client(ctx)
+	callerOf(ctx).scope = c.currentScope() // a producer's heartbeat has no resource
 	topics, beat, err := c.lastHeartbeat()
 	if err != nil {
 		if req.GetClientType() == v2.ClientType_PRODUCER {

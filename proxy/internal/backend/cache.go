@@ -46,7 +46,11 @@ type entry[T any] struct {
 }
 
 func newLoadingCache[T any](clock clockwork.Clock) *loadingCache[T] {
-	return &loadingCache[T]{clock: clock, entries: ttlcache.New[string, *entry[T]](clock, cacheTTL, maxCacheEntries)}
+	return newLoadingCacheWithTTL[T](clock, cacheTTL)
+}
+
+func newLoadingCacheWithTTL[T any](clock clockwork.Clock, ttl time.Duration) *loadingCache[T] {
+	return &loadingCache[T]{clock: clock, entries: ttlcache.New[string, *entry[T]](clock, ttl, maxCacheEntries)}
 }
 
 // get returns the value of key, loading it if necessary. A failure is cached too, so that not every caller waits for it.

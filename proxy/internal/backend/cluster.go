@@ -82,6 +82,8 @@ type Cluster struct {
 	groups    *loadingCache[*protocol.GroupConfig]
 	routes    *loadingCache[*protocol.TopicRoute]
 
+	namespaces namespaceCache
+
 	known      knownBrokers
 	lastRoutes *ttlcache.Cache[string, *protocol.TopicRoute] // the last result of fetchRoute, however old
 	poller     poller
@@ -97,6 +99,7 @@ func NewCluster(cfg Config) *Cluster {
 		routes: newLoadingCache[*protocol.TopicRoute](wall), lastRoutes: ttlcache.New[string, *protocol.TopicRoute](wall, cacheTTL, maxCacheEntries),
 		known: knownBrokers{groups: map[string]*replicaGroup{}}, poller: poller{wake: notify.NewSignal()},
 	}
+	cl.namespaces.loads = newLoadingCacheWithTTL[*Namespaces](wall, namespacesTTL)
 	cl.closed, cl.markClosed = context.WithCancel(context.Background())
 	cl.shared = cl.NewClient(nil)
 	return cl

@@ -32,7 +32,7 @@ var wall = clockwork.NewRealClock()
 type Key struct {
 	Topic, Group               string
 	ExpressionType, Expression string
-	User                       string // a master may reject only some users
+	User, Namespace            string // a master may reject only some of them
 	LiteClient                 string
 	Masters                    []string
 }
