@@ -47,6 +47,9 @@ type DiscoverySettings struct {
 	// Register all topics after each change; Apache RocketMQ registers only the changed topic with this key. If false,
 	// changed topics are registered first, with NameServers for which that is safe.
 	EnableSingleTopicRegister bool `conf:"enableSingleTopicRegister,hot"`
+
+	// RegistrationKeys sign the requests to the NameServers if there are no internal credentials. Only standalone sets them.
+	RegistrationKeys remoting.Credentials
 }
 
 func defaultDiscoverySettings() DiscoverySettings {
@@ -109,7 +112,7 @@ func (c *Config) registrarSettings() *registrar.Settings {
 // newRegistrar creates the Broker's Registrar. detectedIP is the auto-detected brokerIP1, or "" if it was configured.
 func (b *Broker) newRegistrar(client *remoting.Client, detectedIP string) *registrar.Registrar {
 	return registrar.New(registrar.Deps{
-		Clock: b.clock, Log: b.log, Client: client, Dial: b.deps.Dial, LookupHost: b.deps.LookupHost,
+		Clock: b.clock, Log: b.log, Client: signedWith(b.cfg.Load().RegistrationKeys, client), Dial: b.deps.Dial, LookupHost: b.deps.LookupHost,
 		Connect: func(ctx context.Context, addr string) (<-chan struct{}, error) {
 			peer, err := client.Peer(ctx, addr)
 			if conn, ok := peer.(interface{ Closed() <-chan struct{} }); ok {

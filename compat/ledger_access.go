@@ -41,7 +41,14 @@ var accessLedger = []Entry{
 	{"admin-escapes", "access", Deliberate, "mqadmin prints control characters in names, keys, tags and bodies as escape sequences, except for tabs and line breaks in bodies. The Java mqadmin prints them unchanged.", "A client must not be able to control an operator's terminal or forge output.", nil},
 	{"access-names", "access", Deliberate, "Unknown users, disabled users and wrong signatures get the same response; the server log has the cause. A user name without a valid signature is never trusted, not even in requests listed in authenticationWhitelist. Every signature is verified, also with the stateful strategies.", "Clients cannot discover user names, and a change to a user or policy takes effect immediately.", nil},
 	{"access-audit", "access", Deliberate, "auth_audit.log has a different line format, omits signatures, and records a repeated rejection only once a minute. It also records changes made by admin tools, with or without ACL.", "A flood of rejections cannot hide other entries, and the log shows who changed what.", nil},
-	{"access-nameserver", "access", Deliberate, "With namesrvAuthenticationEnabled, a NameServer, including that of standalone, accepts only signed registrations and changes. Apache RocketMQ has no such key.", "Anyone who can register a Broker can redirect clients and slaves to it.", nil},
+	{"access-nameserver", "access", Deliberate,
+		"With namesrvAuthenticationEnabled, a NameServer accepts only signed registrations and changes. The Broker's ACL enables it in " +
+			"standalone, Compose, the Debian package and the Helm chart. Apache RocketMQ has no such key.",
+		"Anyone who can register a Broker can redirect clients and slaves to it.", nil},
+	{"file-modes", "access", Deliberate,
+		"Other users of the host cannot read a new store, new NameServer or controller state, or the files that mqadmin exports. " +
+			"A store that is world-readable stays so. Apache RocketMQ follows the umask.",
+		"The files hold messages and passwords, which ACL protects on the network.", nil},
 	{"access-passwords", "access", Deliberate,
 		"Passwords are encrypted on disk, and shown only to a Super user who signed the request or, without authentication and configured " +
 			"accounts, a verified replica (docs/reference/replication.md#metadata). With internal credentials but no authentication, only " +

@@ -57,10 +57,24 @@ func (r *Report) warn(where string, w warning) {
 // (security.go). The error names the file, line, key and value of each problem, but no secret; the targets must then
 // not be used.
 func Load(path string, targets ...any) (Report, error) {
+	report, _, err := LoadWithKeys(path, targets...)
+	return report, err
+}
+
+// LoadWithKeys is Load, and also returns the targets' keys that occur in the file.
+func LoadWithKeys(path string, targets ...any) (report Report, keys []string, err error) {
 	f, err := read(path, targets)
 	if err != nil {
-		return Report{}, err
+		return Report{}, nil, err
 	}
+	for _, p := range f.supported {
+		keys = append(keys, p.Key)
+	}
+	report, err = f.apply(path, targets)
+	return report, keys, err
+}
+
+func (f *file) apply(path string, targets []any) (Report, error) {
 	if err := f.checkLineBreaks(path); err != nil {
 		return Report{}, err
 	}

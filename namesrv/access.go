@@ -17,7 +17,8 @@ import (
 // AccessSettings configure authentication on a NameServer.
 type AccessSettings struct {
 	// Requires Broker registrations and admin changes to be signed with `innerClientAuthenticationCredentials` or
-	// `initAuthenticationUser`. Read requests stay open to everyone.
+	// `initAuthenticationUser`. Read requests stay open to everyone. Unless it is set, it follows the Brokers'
+	// `authenticationEnabled` or `aclEnable` ([details](reference/acl.md#nameservers)).
 	AuthenticationEnabled bool `conf:"namesrvAuthenticationEnabled,static"`
 	// Dry run: requests that fail authentication are only recorded in the audit log, not rejected.
 	AuthenticationDryRun bool `conf:"authenticationDryRun,static"`
@@ -29,10 +30,35 @@ type AccessSettings struct {
 	InnerAlternateCredentials string `conf:"innerClientAuthenticationAlternateCredentials,static"`
 	// The administrator's account, with the same value as on the Brokers.
 	InitAuthenticationUser string `conf:"initAuthenticationUser,static"`
+
+	// Local, if set, replaces the configured accounts.
+	Local *LocalBroker
+}
+
+// LocalBroker is a Broker with ACL in the NameServer's process. Its users and permissions apply to the NameServer too.
+type LocalBroker struct {
+	Guard func() *auth.Guard
+	Keys  remoting.Credentials // with which it registers if it has no internal credentials
+}
+
+func (b *LocalBroker) check(audit *auth.Audit) auth.Check {
+	itself := protocol.UserInfo{Username: b.Keys.AccessKey, Password: b.Keys.SecretKey, UserType: auth.SuperUser}
+	checkItself := audit.Watch((&auth.Guard{Accounts: auth.Copy{Users: []protocol.UserInfo{itself}}.Accounts()}).Check)
+	return func(ctx context.Context, c *remoting.Call) error {
+		if !changes(c.Request().Code) {
+			return nil
+		}
+		if name, _ := c.Request().Field(protocol.ExtAccessKey); name != "" && name == itself.Username {
+			return checkItself(ctx, c)
+		}
+		guard := *b.Guard()
+		guard.Authorize = true // a registration is administration, which needs a permission even without authorizationEnabled
+		return guard.Audit.Watch(guard.Check)(ctx, c)
+	}
 }
 
 func (s *AccessSettings) validateAccess() error {
-	if _, err := auth.AlternateKeys(s.InnerAlternateCredentials); err != nil || !s.AuthenticationEnabled {
+	if _, err := auth.AlternateKeys(s.InnerAlternateCredentials); err != nil || !s.AuthenticationEnabled || s.Local != nil {
 		return err
 	}
 	_, err := auth.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials)
@@ -56,6 +82,9 @@ func (s *AccessSettings) signer() remoting.Signer {
 func (s *AccessSettings) check(audit *auth.Audit) auth.Check {
 	if !s.AuthenticationEnabled {
 		return nil
+	}
+	if s.Local != nil {
+		return s.Local.check(audit)
 	}
 	users, _ := auth.FirstUsers(s.InitAuthenticationUser, s.InnerClientCredentials) // validateAccess reports the error
 	guard := &auth.Guard{Accounts: auth.Copy{Users: users}.Accounts()}

@@ -119,6 +119,7 @@ func archiveRestoreCommand(file *string) *cobra.Command {
 				return err
 			}
 			out, progress := cmd.OutOrStdout(), &progressLine{to: cmd.ErrOrStderr()}
+			protectNewStore(a.cfg.StorePathRootDir)
 			report, err := restore.FromArchive(cmd.Context(), a.Contents, restore.Options{
 				Config: a.cfg.Config, DropMissing: dropMissing,
 				Deps:     store.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Host: store.Host{PID: os.Getpid()}},

@@ -83,6 +83,8 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 			namesrvConfig.KVConfigPath = filepath.Join(p.home, "namesrv", "kvConfig.json")
 		}
 	}
+	protectNewStore(cfg.StorePathRootDir)
+	p.warnAll(exposedSecrets(brokerFiles(&cfg, o.file)...))
 	parts, err := p.assembleBroker(cfg, savedIn)
 	if err != nil {
 		return err
@@ -109,6 +111,7 @@ func (o *options) serveBroker(args []string, embedNameServer func(*broker.Config
 		}
 		p.pushMetrics(g, cfg.ExporterConfig, parts.web)
 		p.startRoutes(g, parts.routes, b.Ready())
+		g.Go(stageFrontend, "NameServer check", func(ctx context.Context) error { return p.reportOpenNameServers(ctx, b) })
 		g.Go(stageFrontend, "console", parts.runConsole)
 		g.Go(stageWeb, "web", parts.web.Run)
 		if o.ephemeral {
@@ -227,6 +230,7 @@ func (o *options) brokerConfig(p *process, args []string, findFile bool) (cfg br
 		cfg.TimerStopEnqueue = false
 		p.warn("timerStopEnqueue=true is ignored because of timerRocksDBEnable=true: scheduled messages are delivered, as in Apache RocketMQ; remove both keys after the first start")
 	}
+	o.followBrokerACL(&cfg)
 	shown := cfg
 	if shown.BrokerIP1 == "" {
 		shown.BrokerIP1 = thisHost().IP

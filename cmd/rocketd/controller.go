@@ -46,6 +46,7 @@ func controllerCommand() *cobra.Command {
 		if err := cfg.Validate(); err != nil {
 			return err
 		}
+		protectNewData() // the database of its Raft log has never been world-readable
 		cfg.KeepTLS(p.log)
 		cfg.ApplyTrust()
 		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log), cfg.Trust)

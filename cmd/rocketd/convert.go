@@ -83,6 +83,7 @@ func migrateBack(o *options, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	protectNewStore(cfg.StorePathRootDir)
 	report, err := convert.Back(context.Background(), convertOptions(cfg, o.file, p.log), maxMappings())
 	if keys, ok := errors.AsType[convert.KeysError](err); ok {
 		return fmt.Errorf("with RocksDB enabled, Apache RocketMQ would miss data that rocketd keeps in files; remove these keys from %s and run the command again: %w", o.file, keys)

@@ -47,7 +47,7 @@ func rootCommand() *cobra.Command {
 		return fmt.Errorf("%w; %s --help lists the options", optionError(err), cmd.CommandPath())
 	})
 	root.AddCommand(namesrvCommand(), brokerCommand(), controllerCommand(), proxyCommand(), standaloneCommand(), routeCommand(), adminCommand(), storeCommand(), consoleCommand(),
-		migrateCommand(), archiveCommand())
+		migrateCommand(), archiveCommand(), certificateCommand())
 	requireSubcommand(root)
 	return root
 }

@@ -31,17 +31,19 @@ func namesrvCommand() *cobra.Command {
 		o.sources.mark("", &cfg, &embedded)
 		fitNameServer(&cfg.ServerConfig, &embedded.ServerConfig)
 		o.sources.mark(memorySource, &cfg, &embedded)
-		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.load(&cfg, p, &embedded), p.applyTLS(&cfg.TLSConfig)); err != nil {
+		var brokers brokerKeys
+		if err := errors.Join(p.java.applyRemoting(&cfg.ServerConfig), o.loadNameServer(&cfg, p, &embedded, &brokers), p.applyTLS(&cfg.TLSConfig)); err != nil {
 			return err
 		}
 		o.sources.mark(javaSource, &cfg)
-		if err := p.checkMisplacedSecurity(&cfg, args); err != nil {
+		if err := errors.Join(p.checkMisplacedSecurity(&cfg, args), p.checkMisplacedSecurity(&brokers, args)); err != nil {
 			return err
 		}
 		if o.file != "" { // as in Java, the file of -c overrides the configStorePath key
 			cfg.ConfigStorePath = o.file
 		}
 		if o.print(&cfg) {
+			o.print(&brokers)
 			if embedded.EnableControllerInNamesrv {
 				o.print(&embedded.Settings)
 			}
@@ -50,6 +52,7 @@ func namesrvCommand() *cobra.Command {
 		if err := cfg.Validate(); err != nil {
 			return err
 		}
+		protectNewNameServer(cfg.KVConfigPath)
 		cfg.KeepTLS(p.log)
 		cfg.ApplyTrust()
 		w, err := p.listenHTTP(cfg.ExporterConfig, cfg.BindAddress, cfg.TLSServer(p.log), cfg.Trust)

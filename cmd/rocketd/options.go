@@ -33,6 +33,7 @@ type options struct {
 	ephemeral      bool
 	standalone     *standaloneKeys // nil for the other commands
 	sources        sources
+	chosen         []string     // the keys that the file or the environment sets
 	proxyConfig    *proxyConfig // the contents of rmq-proxy.json; nil until loaded
 }
 
@@ -103,6 +104,7 @@ func (o *options) load(cfg any, p *process, more ...any) error {
 	variables, err := loadEnvironment(p.warn, targets...)
 	o.sources.markVariables(variables, targets...)
 	settings.RecordVariables(variables)
+	o.chosen = slices.AppendSeq(o.chosen, maps.Keys(variables))
 	return errors.Join(fileErr, err, checkEnvironment(p.warn, targets...))
 }
 
@@ -111,11 +113,13 @@ func (o *options) loadFile(p *process, targets []any) error {
 	if o.file == "" {
 		return nil
 	}
-	report, err := conf.Load(o.file, targets...)
+	report, keys, err := conf.LoadWithKeys(o.file, targets...)
 	if err != nil && p.dryRun == nil {
 		return err
 	}
+	o.chosen = keys
 	warnAboutConfig(o.file, report, p.warn)
+	p.warnAll(exposedSecrets(o.file))
 	if len(report.Ignored) > 0 {
 		p.log.Info().Strs("keys", report.Ignored).Msg("ignored configuration keys that have no effect in rocketd")
 	}

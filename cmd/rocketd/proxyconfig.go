@@ -47,6 +47,7 @@ func (o *options) loadProxyConfig(home string) (*proxyConfig, error) {
 			return nil, err
 		}
 		file.sources.mark(path, &file.Config)
+		file.report.Warnings = append(file.report.Warnings, exposedSecrets(path)...)
 	}
 	// A Proxy in a Broker's process gets the other keys from that Broker.
 	brokerKeys := keysOf(broker.Config{})

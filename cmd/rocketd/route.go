@@ -76,6 +76,7 @@ func serveRoute(file string) (err error) {
 	p := startProcess("route_"+cfg.Name(), routeGCPercent)
 	defer p.end(&err)
 	p.warnAll(p.java.routeWarnings())
+	p.warnAll(exposedSecrets(file))
 	w := web.New(p.log)
 	w.UseTrust(trust)
 	r, err := p.newRoute(cfg, exporter.Labels(cfg.To, "route", thisHost().Name), w)

@@ -23,7 +23,7 @@ import (
 
 func TestStandaloneNameServerAuthenticatesIfConfigured(t *testing.T) {
 	const enabled = "namesrvAuthenticationEnabled=true\n"
-	for lines, rejects := range map[string]bool{"": false, enabled: true, enabled + "authenticationDryRun=true\n": false} {
+	for lines, rejects := range map[string]bool{"": true, enabled: true, enabled + "authenticationDryRun=true\n": false} {
 		names := testkit.FreeAddr(t)
 		in := newDeclaringInstallation(t, withACL+withInternalUser+lines+"configBlackList=enableTopicList\nnamesrvAddr="+names+"\n")
 		in.write("broker.conf", `initAuthenticationUser={"username":"ops","password":"of-ops"}`)

@@ -7,6 +7,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"net/netip"
@@ -18,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"rocketd/broker"
+	"rocketd/internal/auth"
 	"rocketd/internal/base/run"
 	"rocketd/internal/monitoring/web"
 	"rocketd/namesrv"
@@ -27,6 +29,16 @@ import (
 // standaloneKeys are the NameServer keys that standalone reads in addition to the Broker's.
 type standaloneKeys struct {
 	AuthenticationEnabled bool `conf:"namesrvAuthenticationEnabled,static"`
+
+	followsBroker bool // the key is not set, and the Broker's ACL has enabled it
+}
+
+// followBrokerACL protects the NameServer of standalone if its Broker has ACL, unless the user has decided.
+func (o *options) followBrokerACL(cfg *broker.Config) {
+	if o.standalone != nil && hasACL(cfg) && !slices.Contains(o.chosen, nameServerAuthKey) {
+		*o.standalone = standaloneKeys{AuthenticationEnabled: true, followsBroker: true}
+		o.sources.mark("the Broker's ACL", o.standalone)
+	}
 }
 
 // extraTargets returns the structs besides the Broker's that the configuration file and the environment fill.
@@ -106,6 +118,12 @@ func (k *standaloneKeys) nameServerConfig(cfg *broker.Config) (namesrv.Config, e
 		InnerAlternateCredentials: cfg.InnerAlternateCredentials,
 		InitAuthenticationUser:    cfg.InitAuthenticationUser,
 	}
+	if k.followsBroker {
+		if inner, _ := auth.InnerKeys(cfg.InnerClientCredentials); inner.AccessKey == "" { // the Broker reports an error
+			cfg.RegistrationKeys = remoting.Credentials{AccessKey: "standalone-" + rand.Text(), SecretKey: rand.Text()}
+		}
+		namesrvConfig.Local = &namesrv.LocalBroker{Keys: cfg.RegistrationKeys}
+	}
 	namesrvConfig.ConfigBlackList += ";" + cfg.ConfigBlackList
 	namesrvConfig.TLSConfig = cfg.TLSConfig
 	namesrvConfig.ProxyProtocolTrustedAddresses = cfg.ProxyProtocolTrustedAddresses
@@ -116,8 +134,8 @@ func (k *standaloneKeys) nameServerConfig(cfg *broker.Config) (namesrv.Config, e
 
 // startStandalone starts a NameServer and, once it is ready, the Broker, so that the first registration succeeds.
 func (p *process) startStandalone(g *run.Group, namesrvConfig namesrv.Config, w *web.Server, b brokerServer) error {
-	if cfg := b.Config(); (cfg.AuthenticationEnabled || cfg.ACLEnable) && !namesrvConfig.AuthenticationEnabled {
-		p.log.Info().Msg("the NameServer accepts changes from any client; set namesrvAuthenticationEnabled=true to require a signature")
+	if namesrvConfig.Local != nil {
+		namesrvConfig.Local.Guard = b.Guard
 	}
 	n, err := p.startNameServer(g, namesrvConfig, w, nil)
 	if err != nil {

@@ -159,6 +159,7 @@ func storeRepairCommand(file *string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			protectNewStore(args[0])
 			repairQueues := restore.RepairQueues(c.Context(), archived.source(), deletedQueues)
 			deps := store.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock(), Log: zerolog.Nop(), Host: store.Host{PID: os.Getpid()}}
 			if err := store.Repair(cfg, deps, cut, printFinding, repairQueues, metadata.RepairTables); err != nil {

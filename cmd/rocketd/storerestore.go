@@ -71,6 +71,7 @@ func restoreBackup(cmd *cobra.Command, backup, file string, takeOver bool) error
 	if err := restore.CheckEmpty(vfs.OS, cfg.Config); err != nil { // a Broker may have started during the check
 		return err
 	}
+	protectNewStore(backup)
 	if err := copyStore(backup, root, cfg.ArchiveURL != "", &progressLine{to: cmd.ErrOrStderr()}); err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func writeJSON(w io.Writer, v any) error {
 }
 
 // writeInto writes a file into folder, creating the folder if necessary. The folder is often world-writable and names
-// come from clients, so a symlink or a name that leads outside it is rejected.
+// come from clients, so a symlink or a name that leads outside it is rejected. Other users cannot read a new file.
 func writeInto(folder, name string, content []byte) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
@@ -110,7 +110,7 @@ func writeInto(folder, name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(root.WriteFile(name, content, 0o644), root.Close())
+	return errors.Join(root.WriteFile(name, content, 0o640), root.Close())
 }
 
 // messageStream prints a JSON document incrementally, one message at a time: {"messages": […], "queues": […], "tags":
