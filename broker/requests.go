@@ -10,6 +10,7 @@ import (
 
 	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/clientnames"
 	"rocketd/internal/clientrelay"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -105,7 +106,10 @@ func (b *Broker) requests() *remoting.Mux {
 	if b.gate != nil {
 		options = append(options, remoting.WithInterceptor(b.gate.Intercept))
 	}
-	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.namespaces.Intercept), remoting.WithInterceptor(b.limits.Intercept))...)
+	// Access control and the gate see the request as it was signed, and the later interceptors see the stored names of a namespace.
+	options = append(options, clientnames.Translator(func(_ *remoting.Call, ns string) bool { return b.namespaces.Qualifies(ns) }),
+		remoting.WithInterceptor(remoting.Translate), remoting.WithInterceptor(b.namespaces.Intercept), remoting.WithInterceptor(b.positions.CheckCarriedOffset))
+	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
 	b.electionRequests(m, b.lanes)

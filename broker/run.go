@@ -233,6 +233,7 @@ func (b *Broker) PeerClosed(p remoting.Peer) {
 	b.limits.Delayed.Drop(p.ID())
 	b.parked.Drop(p.ID())
 	b.clients.PeerClosed(p)
+	b.positions.PeerClosed(p.ID())
 	b.replication.PeerClosed(p.ID())
 	if b.gate != nil {
 		b.gate.PeerClosed(p.ID())

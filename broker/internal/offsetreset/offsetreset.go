@@ -98,6 +98,7 @@ type Tracker struct {
 	declared   declaredGroups
 	recovery   store.RecoveryStep // of the start offsets
 	moves      recentMoves
+	namespaced namespacedReaders
 	clients    *knownClients
 	reusedFrom atomic.Pointer[protocol.LogPosition] // the end of the commit log after a loss of messages at this start, or nil
 }

@@ -23,6 +23,7 @@ var folders = []string{
 	"internal/auth",
 	"internal/monitoring",
 	"internal/clientrelay",
+	"internal/clientnames",
 	"store",
 	"namesrv",
 	"proxy",
