@@ -22,6 +22,9 @@ ENV ROCKETMQ_VERSION=5.5.0 \
 # The user rocketmq of apache/rocketmq. It is numeric so that Kubernetes can verify runAsNonRoot.
 USER 3000
 WORKDIR /home/rocketmq/rocketmq-5.5.0/bin
+# For the data of containers without a mount; see packaging/image/home.sh. A volume at the store's own path would hide a
+# mount at /home/rocketmq, and take precedence over one at /root/store.
+VOLUME /var/lib/rocketd
 EXPOSE 8080 8081 9876 10909 10911 10912
 # The long start period allows for a large store or a slow Java NameServer.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=10m CMD ["/healthy.sh"]

@@ -171,7 +171,7 @@ func TestUnsafeValuesAreRejected(t *testing.T) {
 		`topics=[{"name":true}]`:                                              "in quotes",
 		`patches={"Service/typo":{}}`:                                         "matches no object",
 		`patches={"StatefulSet":{"spec":{"replicas":2}}}`:                     "cannot set replicas",
-		`tls.enforcing=true`:                                                  "needs tls.existingSecret",
+		`tls={"enabled":false,"enforcing":true}`:                              "needs tls.existingSecret",
 		`users=[{"name":"app","password":"p"}]`:                               "not in the values",
 	} {
 		out, err := helm(t, append([]string{"template", "mq", chart, "--set-json", values}, production...)...)

@@ -75,7 +75,7 @@ func TestAdditionsKeepWhatTheChartNeeds(t *testing.T) {
 		"--set-json", `extraResources=[{"kind":"A","metadata":{"name":"a"},"text":"{{ x }}"},"kind: B\nmetadata: {name: {{ .Release.Name }}}"]`)
 	for path, want := range map[string][]any{
 		"spec.template.spec.containers.image":                       {"rocketd:" + version.Number + "@" + digest, "agent"},
-		"spec.template.spec.containers.volumeMounts.name":           {"logs", "tmp", "conf", "data", "more", nil},
+		"spec.template.spec.containers.volumeMounts.name":           {"logs", "tmp", "tls", "conf", "data", "more", nil},
 		"spec.template.spec.volumes.name":                           {"logs", "tmp", "conf", "more"},
 		"spec.template.metadata.labels.team":                        {"a"},
 		"spec.selector.matchLabels.team":                            {nil},

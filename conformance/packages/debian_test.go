@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -87,6 +88,9 @@ func (s system) start(service string) *target.Process {
 	require.NoError(s.t, err)
 	unit := map[string]string{}
 	for _, m := range unitLine.FindAllStringSubmatch(string(text), -1) {
+		if m[1] == "Environment" {
+			m[2] += " " + unit[m[1]]
+		}
 		unit[m[1]] = strings.ReplaceAll(m[2], "%i", instance)
 	}
 	require.Equal(s.t, "655350", unit["LimitNOFILE"])
@@ -154,4 +158,31 @@ func TestDebianUpgradeReplacesOnlyAnUneditedSample(t *testing.T) {
 	require.Equal(t, edited, string(kept))
 
 	s.sh("rm /etc/rocketd/broker.conf && " + upgrade + " && ! test -e /etc/rocketd/broker.conf")
+}
+
+func TestDebianConfigurationIsPrivate(t *testing.T) {
+	needDpkg(t)
+	s := newSystem(t)
+	const modes = "cd /etc/rocketd && stat -c %a . *.conf | xargs"
+	s.sh("dpkg -i /package.deb && ! find /usr/lib/rocketd/conf ! -perm -o=r | grep .")
+	require.Equal(t, "750 640 640 640\n", s.sh(modes))
+
+	s.sh("chmod -R o+rX /etc/rocketd && chown root: /etc/rocketd/controller.conf && /var/lib/dpkg/info/rocketd.postinst configure 0.3.0")
+	require.Equal(t, "755 640 644 640\n", s.sh(modes), "the service user must still read root's file")
+}
+
+func TestDebianNameServerFollowsTheBrokersACL(t *testing.T) {
+	needDpkg(t)
+	s := newSystem(t)
+	s.sh(`dpkg -i /package.deb && printf '%s\n' authenticationEnabled=true \
+		'innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"of-inner"}' >>/etc/rocketd/broker.conf`)
+	namesrv, broker := s.start("rocketd-namesrv"), s.start("rocketd-broker")
+	require.Eventually(t, func() bool {
+		return strings.Contains(s.sh("mqadmin topicRoute -n localhost:9876 -t TBW102 || true"), "broker-a")
+	}, time.Minute, 100*time.Millisecond)
+	s.sh("! mqadmin --strict wipeWritePerm -n localhost:9876 -b broker-a")
+	s.sh("ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=of-inner mqadmin --strict wipeWritePerm -n localhost:9876 -b broker-a")
+	require.NoError(t, broker.Stop())
+	require.NoError(t, namesrv.Stop())
+	s.sh("! find /var/lib/rocketd/store /var/lib/rocketd/namesrv -perm /o=rwx | grep . && ! grep 'lets anyone\\|chmod' /var/log/rocketd/*.log")
 }

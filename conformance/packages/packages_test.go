@@ -126,6 +126,7 @@ func TestArchive(t *testing.T) {
 	root := filepath.Join(dir, base)
 	quickstart(t, root)
 	requireManual(t, root)
+	require.Equal(t, "640\n640\n", mustRun(t, "stat", "-c", "%a", root+"/conf/broker.conf", root+"/conf/namesrv.conf"))
 
 	u := newcomer.New(t, root)
 	status, out := u.Run([]string{"TOOLS_RUNTIME=java"}, "tools.sh", newcomer.Producer)

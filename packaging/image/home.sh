@@ -15,3 +15,10 @@ for folder in logs store; do
 		fi
 	done
 done
+
+# Without a mount of the user's, the data goes into the image's volume. rmdir fails for a mount point, a link and existing data.
+if [ -w /var/lib/rocketd ] && mounted /var/lib/rocketd && ! mounted "$HOME" && ! mounted "${HOME%/*}"; then
+	for folder in namesrv store; do
+		rmdir "$HOME/$folder" 2>/dev/null && mkdir -p "/var/lib/rocketd/$folder" && ln -s "/var/lib/rocketd/$folder" "$HOME/$folder"
+	done
+fi

@@ -63,5 +63,7 @@ ln -s "$home" "$root/root/rocketmq/broker" # apache/rocketmq-operator
 for place in home/rocketmq opt root; do
 	(cd "$root/$place" && mkdir logs namesrv store && chmod 777 logs namesrv store && chown $user:$user logs namesrv store)
 done
-chown -R $user:$user "$root/home/rocketmq" "$root/opt"
+mkdir -p "$root/var/lib/rocketd"
+(cd "$root/var/lib/rocketd" && mkdir namesrv store && chmod 777 . namesrv store)
+chown -R $user:$user "$root/home/rocketmq" "$root/opt" "$root/var/lib/rocketd"
 chmod 777 "$root/home/rocketmq" # home.sh creates links there, as any user

@@ -3,6 +3,7 @@
 # Starts a Broker for apache/rocketmq-operator: environment variables identify the Broker, and a mounted file holds the
 # shared configuration.
 conf=/tmp/broker.conf
+(umask 027 && : >$conf) # it may get passwords
 cat "$ROCKETMQ_HOME/conf/broker-common.conf" >$conf
 echo >>$conf
 

@@ -23,3 +23,6 @@ antiAffinity: required
 
 auth:
   enabled: true
+
+tls:
+  enabled: true

@@ -59,7 +59,10 @@ external:
   remotingPort: 30080
   grpcPort: 30081
   annotations: {}
-  allowUnauthenticated: false
+  allowUnauthenticated: false # a load balancer or node hides the clients' addresses, so trustedNetworks would not keep the internet out
+
+# Networks that are served besides the private ones, as in [203.0.113.0/24]. If empty, ACL serves every address. See docs/networking.md.
+trustedNetworks: []
 
 # required: the pods of a replica group, the NameServers and the Proxies each need different nodes. preferred: they get them if possible.
 antiAffinity: preferred
@@ -76,7 +79,8 @@ auth:
   prune: false # delete the users and policies that are not declared. Otherwise an upgrade warns of them
 
 tls:
-  existingSecret: "" # has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them
+  enabled: false # with a certificate that the chart generates and keeps
+  existingSecret: "" # enables TLS with your own certificate. Has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them
   enforcing: false # reject clients without TLS
 
 # To archive messages in S3, set archiveUrl and objectStoreEndpoint in broker.config. See docs/reference/helm-chart.md.

@@ -51,15 +51,27 @@ check_groups() {
 # installed_with LINE: prints whether the oldest Broker's container has a setting.
 installed_with() { if [ -n "$oldest" ] && grep -qx "spec.containers.$1" "$work/$oldest"; then echo true; else echo false; fi; }
 
-# check_switch VALUE OLD NEW: ACL and TLS can only be turned on, in a single pod. Old and new pods would reject each other.
+# check_switch VALUE OLD NEW: ACL and the user's certificate can only be turned on, in a single pod. Old and new pods would reject each other.
 check_switch() {
 	[ "$2" = "$3" ] || [ "$3 $single_pod" = "true true" ] || reject "$1 differs from the installed release; $left_out $reinstall"
+}
+
+# check_tls_switch: a generated certificate can be added to any release, and be replaced by the user's own.
+check_tls_switch() {
+	if ! $had_generated_tls; then
+		check_switch tls.existingSecret "$had_tls" "$TLS"
+	elif ! $TLS; then
+		check_switch tls.enabled true "$GENERATE_TLS"
+	fi
+	if [ "$had_generated_tls $GENERATE_TLS $ENFORCE_TLS $single_pod" = "false true true false" ]; then
+		reject "tls.enforcing would reject the pods that have no TLS yet; set it in a second upgrade"
+	fi
 }
 
 check_fixed_settings() {
 	local address paths
 	check_switch auth.enabled "$had_auth" "$AUTH"
-	check_switch tls.existingSecret "$had_tls" "$TLS"
+	check_tls_switch
 	address=$(variable "$oldest" ROCKETD_BROKER_IP1)
 	case $address in
 	*".$DOMAIN") ;;
@@ -118,6 +130,7 @@ done | sort | cut -d' ' -f2)
 oldest=$(echo "$brokers" | head -n 1)
 had_auth=$(installed_with env.name=INNER_PASSWORD)
 had_tls=$(installed_with volumeMounts.mountPath=/etc/rocketd/tls)
+had_generated_tls=$(installed_with volumeMounts.mountPath=/etc/rocketd/generated-tls)
 single_pod=false
 if [ "$ONE_POD $(installed_with args=standalone) $(installed_with args=--enable-proxy=true)" = "true true true" ]; then single_pod=true; fi
 
@@ -128,7 +141,7 @@ if [ -n "$oldest" ]; then
 	NAMESRV_ADDR=$(variable "$oldest" NAMESRV_ADDR)
 	check_groups
 	check_fixed_settings
-	if $had_tls; then check_certificate; fi
+	if $TLS && { $had_tls || $had_generated_tls; }; then check_certificate; fi
 	# The state has no groups if the installation did not finish, or if it was deleted.
 	[ -n "$(field "$state" data.groups)" ] || save_state groups $(for pod in $brokers; do group_of "$pod"; done | sort -u)
 fi

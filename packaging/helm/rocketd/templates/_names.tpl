@@ -33,6 +33,14 @@ rocketd/group: {{ index . 2 | quote }}
 
 {{- define "rocketd.authSecret" }}{{ .Values.auth.existingSecret | default (printf "%s-auth" (include "rocketd.name" .)) }}{{ end }}
 
+{{/* Not empty if scripts/certificate.sh generates the certificate. */}}
+{{- define "rocketd.generatesTLS" }}{{ if and .Values.tls.enabled (not .Values.tls.existingSecret) }}true{{ end }}{{ end }}
+
+{{/* Empty without TLS. */}}
+{{- define "rocketd.tlsSecret" }}
+{{- if include "rocketd.generatesTLS" . }}{{ include "rocketd.name" . }}-generated-tls{{ else }}{{ .Values.tls.existingSecret | default "" }}{{ end }}
+{{- end }}
+
 {{/* The component whose pods run the NameServers or the Proxies. Arguments: the root context, and nameserver or proxy. */}}
 {{- define "rocketd.componentOf" }}{{ if (get (first .).Values (last .)).replicas }}{{ last . }}{{ else }}broker{{ end }}{{ end }}
 

@@ -14,6 +14,9 @@
 {{- end }}
 
 {{- define "rocketd.commonSpec" -}}
+{{- $tlsSecret := include "rocketd.tlsSecret" . }}
+{{- $generated := include "rocketd.generatesTLS" . }}
+{{- $tls := ternary "/etc/rocketd/tls" "/etc/rocketd/generated-tls" (empty $generated) }}{{/* the path tells the Jobs which kind a pod has */}}
 pod:
   automountServiceAccountToken: false
   enableServiceLinks: false
@@ -31,7 +34,7 @@ pod:
   volumes:
     - {name: logs, emptyDir: {}}
     - {name: tmp, emptyDir: {}}
-    {{- with .Values.tls.existingSecret }}
+    {{- with $tlsSecret }}
     - {name: tls, secret: {secretName: {{ quote . }}}}
     {{- end }}
 container:
@@ -44,21 +47,29 @@ container:
   volumeMounts:
     - {name: logs, mountPath: /home/rocketmq/logs}
     - {name: tmp, mountPath: /tmp}
-    {{- if .Values.tls.existingSecret }}
-    - {name: tls, mountPath: /etc/rocketd/tls, readOnly: true}
+    {{- if $tlsSecret }}
+    - {name: tls, mountPath: {{ $tls }}, readOnly: true}
     {{- end }}
   env: # mqadmin reads these too, so it works in every pod
     - {name: HOME, value: /home/rocketmq}
     - {name: NAMESRV_ADDR, value: {{ include "rocketd.namesrvAddr" . | quote }}}
-    {{- if .Values.tls.existingSecret }}
+    {{- if $tlsSecret }}
     - {name: ROCKETD_TLS_TEST_MODE_ENABLE, value: "false"}
-    - {name: ROCKETD_TLS_SERVER_KEY_PATH, value: /etc/rocketd/tls/tls.key}
-    - {name: ROCKETD_TLS_SERVER_CERT_PATH, value: /etc/rocketd/tls/tls.crt}
-    - {name: ROCKETD_TLS_KEY_PATH, value: /etc/rocketd/tls/tls.key}
-    - {name: ROCKETD_TLS_CERT_PATH, value: /etc/rocketd/tls/tls.crt}
+    - {name: ROCKETD_TLS_SERVER_KEY_PATH, value: {{ $tls }}/tls.key}
+    - {name: ROCKETD_TLS_SERVER_CERT_PATH, value: {{ $tls }}/tls.crt}
+    - {name: ROCKETD_TLS_KEY_PATH, value: {{ $tls }}/tls.key}
+    - {name: ROCKETD_TLS_CERT_PATH, value: {{ $tls }}/tls.crt}
     - {name: ROCKETD_TLS_ENABLE, value: "true"}
-    - {name: ROCKETD_TLS_CLIENT_AUTH_SERVER, value: "true"}
-    - {name: ROCKETD_TLS_CLIENT_TRUST_CERT_PATH, value: /etc/rocketd/tls/ca.crt}
+    - name: ROCKETD_TLS_CLIENT_AUTH_SERVER
+      {{- if $generated }}
+      valueFrom: {secretKeyRef: {name: {{ quote $tlsSecret }}, key: verify}}
+      {{- else }}
+      value: "true"
+      {{- end }}
+    - {name: ROCKETD_TLS_CLIENT_TRUST_CERT_PATH, value: {{ $tls }}/ca.crt}
+    {{- end }}
+    {{- with .Values.trustedNetworks }}
+    - {name: ROCKETD_TRUSTED_NETWORKS, value: {{ join ";" . | quote }}}
     {{- end }}
     {{- if .Values.tls.enforcing }}
     - {name: ROCKETD_TLS_SERVER_MODE, value: enforcing}

@@ -120,6 +120,9 @@ innerlinkmode: ["^(plain|tls)", "lets unauthenticated peers replicate messages a
     {{- end }}
   {{- end }}
 {{- end }}
+{{- if and .Values.external.type (not .Values.auth.enabled) }}
+  {{- $warnings = append $warnings "external.allowUnauthenticated admits everyone who reaches the external Service: its clients seem to have private addresses" }}
+{{- end }}
 {{- range concat (.Values.topics | default list) (.Values.groups | default list) }}
   {{- if not (kindIs "string" .name) }}
     {{- $warnings = append $warnings (printf "YAML has read the name of a topic or group as the number %v; put names such as 010 in quotes" .name) }}

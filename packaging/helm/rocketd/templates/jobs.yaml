@@ -68,6 +68,9 @@ NAMESERVER_CONFIG: {{ include "rocketd.properties" $v.nameserver.config | trim |
 PROXY_CONFIG: {{ $v.proxy.config | default dict | toJson | toJson }}
 WARNINGS: {{ include "rocketd.warnings" . | toJson }}
 TLS: {{ not (empty $v.tls.existingSecret) }}
+GENERATE_TLS: {{ not (empty (include "rocketd.generatesTLS" .)) }}
+ENFORCE_TLS: {{ not (empty $v.tls.enforcing) }}
+EXTERNAL_HOST: {{ $v.external.host | default "" | quote }}
 AUTH: {{ not (empty $v.auth.enabled) }}
 AUTH_SECRET: {{ include "rocketd.authSecret" . | quote }}
 GENERATE_PASSWORDS: {{ empty $v.auth.existingSecret }}
@@ -114,6 +117,7 @@ spec:
 {{- define "rocketd.jobSpec" }}
 {{- $v := .root.Values }}
 {{- $name := include "rocketd.name" .root }}
+{{- $generates := and (has "certificate" .scripts) (include "rocketd.generatesTLS" .root) }}
 {{- $script := "" }}
 {{- range .scripts }}{{ $script = print $script ($.root.Files.Get (printf "scripts/%s.sh" .)) }}{{ end }}
 restartPolicy: {{ if .hook }}Never{{ else }}OnFailure{{ end }}
@@ -128,6 +132,9 @@ containers:
     env:
       {{- range $name, $value := .variables }}
       - {name: {{ $name }}, value: {{ toString $value | replace "$" "$$" | toJson }}}
+      {{- end }}
+      {{- if $generates }}{{/* not from the Secret, which may not exist yet */}}
+      - {name: ROCKETD_TLS_CLIENT_AUTH_SERVER, value: "true"}
       {{- end }}
       {{- if not (has "passwords" .scripts) }}{{ include "rocketd.adminEnv" .root | nindent 6 }}{{ end }}
     resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 256Mi}}
@@ -144,9 +151,10 @@ volumes:
   {{- if $v.users }}
   - {name: users, secret: {secretName: {{ quote $v.auth.usersSecret }}}}
   {{- end }}
-  {{- else if $v.tls.existingSecret }}{{/* the Secret may be among the objects that are about to be applied */}}
-  - {name: tls, secret: {secretName: {{ quote $v.tls.existingSecret }}, optional: true}}
-  {{- else }} []
+  {{- end }}
+  {{- if or $generates (and $v.tls.existingSecret (not (has "apply" .scripts))) }}{{/* the Secret may be about to be created */}}
+  - {name: tls, secret: {secretName: {{ include "rocketd.tlsSecret" .root | quote }}, optional: true}}
+  {{- else if not (has "apply" .scripts) }} []
   {{- end }}
 {{- end }}
 
@@ -183,6 +191,10 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote $root.Values.auth.existingSecret }}]}
   {{- else if $root.Values.auth.enabled }}
   - {apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [{{ $name }}-auth]}
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+  {{- end }}
+  {{- if include "rocketd.generatesTLS" $root }}
+  - {apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [{{ include "rocketd.tlsSecret" $root }}]}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   {{- end }}
   {{- if $hooks }}{{/* the values do not name the claims of removed servers, which scripts/argocd.sh annotates */}}
@@ -225,20 +237,20 @@ data:
 
 {{- $variables := include "rocketd.jobVariables" . | fromYaml }}
 {{- if not (.Values.upgrade).serviceAccountName }}{{ include "rocketd.jobAccount" (list . $variables) }}{{ end }}
-{{- $prepare := list "argocd" "configuration" "check" "passwords" "volumes" "prepare" }}
+{{- $prepare := list "argocd" "certificate" "configuration" "check" "passwords" "volumes" "prepare" }}
 {{- if include "rocketd.hooks" . }}
   {{- $prepare = prepend $prepare "kubernetes" }}
   {{- include "rocketd.job" (dict "root" . "name" "prepare" "hook" "pre-install,pre-upgrade" "scripts" $prepare "variables" $variables) }}
   {{- include "rocketd.job" (dict "root" . "name" "prepare-rollback" "hook" "pre-rollback" "scripts" $prepare
     "variables" (merge (dict "ROLLBACK" true) $variables)) }}
-  {{- include "rocketd.job" (dict "root" . "name" "apply" "hook" "post-install,post-upgrade,post-rollback" "scripts" (list "kubernetes" "argocd" "apply")
+  {{- include "rocketd.job" (dict "root" . "name" "apply" "hook" "post-install,post-upgrade,post-rollback" "scripts" (list "kubernetes" "argocd" "certificate" "verify" "apply")
     "variables" $variables) }}
   {{- include "rocketd.job" (dict "root" . "name" "test" "hook" "test" "scripts" (list "test")
     "variables" (dict "CLUSTER" $variables.CLUSTER "PROXY" (printf "%s-proxy.%s" $variables.NAME $variables.DOMAIN))) }}
 {{- else }}
   {{- $_ := set $variables "RENDER" (include "rocketd.render" .) }}
   {{- include "rocketd.job" (dict "root" . "name" (printf "rollout-%s" $variables.RENDER) "variables" $variables
-    "scripts" (concat (list "kubernetes" "supersede") $prepare (list "rollout" "apply" "complete"))) }}
+    "scripts" (concat (list "kubernetes" "supersede") $prepare (list "rollout" "verify" "apply" "complete"))) }}
 {{- end }}
 {{- end }}
 

@@ -25,10 +25,10 @@
 {{- else if eq (int $v.external.remotingPort) (int $v.external.grpcPort) }}
 {{- fail "external.remotingPort and external.grpcPort must differ" }}
 {{- else if not (or $v.auth.enabled $v.external.allowUnauthenticated) }}
-{{- fail "external.type without auth.enabled lets anyone who reaches the port send and consume; set auth.enabled, or external.allowUnauthenticated" }}
+{{- fail "external.type without auth.enabled lets anyone who reaches the port send and consume, because a load balancer or node forwards connections from a private address, which is trusted; set auth.enabled, or external.allowUnauthenticated" }}
 {{- end }}
 {{- end }}
-{{- if and $v.tls.enforcing (not $v.tls.existingSecret) }}{{ fail "tls.enforcing needs tls.existingSecret" }}{{ end }}
+{{- if and $v.tls.enforcing (not (include "rocketd.tlsSecret" .)) }}{{ fail "tls.enforcing needs tls.existingSecret or tls.enabled" }}{{ end }}
 {{- if and $v.console.ingress.host (not $v.auth.enabled) }}{{ fail "console.ingress.host needs auth.enabled, whose accounts log in to the console" }}{{ end }}
 {{- range $v.users }}
 {{- if or .password .passwordFile (not $v.auth.enabled) (not $v.auth.usersSecret) }}
