@@ -76,7 +76,7 @@ func TestAdditionsKeepWhatTheChartNeeds(t *testing.T) {
 	for path, want := range map[string][]any{
 		"spec.template.spec.containers.image":                       {"rocketd:" + version.Number + "@" + digest, "agent"},
 		"spec.template.spec.containers.volumeMounts.name":           {"logs", "tmp", "tls", "conf", "data", "more", nil},
-		"spec.template.spec.volumes.name":                           {"logs", "tmp", "conf", "more"},
+		"spec.template.spec.volumes.name":                           {"logs", "tmp", "tls", "conf", "more"},
 		"spec.template.metadata.labels.team":                        {"a"},
 		"spec.selector.matchLabels.team":                            {nil},
 		"spec.volumeClaimTemplates.spec.resources.requests.storage": {"7Gi"},
