@@ -125,6 +125,9 @@ func (r rejection) explain() (cause, remedy i18n.Phrase, command string) {
 	case r.Failure == failure.OtherBroker:
 		cause, remedy = r.explainOther()
 		return cause, remedy, ""
+	case r.Failure == failure.OtherNamespace:
+		return i18n.T("the topic or group belongs to another namespace"),
+			i18n.T("Declare the client's namespace with mqadmin updateNamespace, or correct it in the client."), i18n.Command("namespaceList")
 	case r.Failure == failure.PullDisabled: // its response code is not NoPermission
 		return r.explainPermission(config)
 	case byBroker && r.broker.ID != adminclient.MasterID && r.Failure == failure.NotServed:

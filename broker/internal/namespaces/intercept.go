@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/model/failure"
 	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -68,7 +69,8 @@ func (r *Registry) check(ns string, needs []protocol.Need) (unrecorded []resourc
 		u := r.useOf(res)
 		switch {
 		case within != "" && (u == nil || r.isDeclared(within)): // before the upgrade, a client could have both kinds of namespace
-			return nil, protocol.Errorf(protocol.NoPermission, "the %s belongs to the namespace %s, so a client of the namespace %s cannot use it", res, within, ns)
+			return nil, failure.OtherNamespace.Errorf(protocol.NoPermission,
+				"the %s belongs to the namespace %s, so a client of the namespace %s cannot use it", res, within, ns)
 		case !ownable:
 		case u != nil && u.Owner != "" && u.Owner != ns:
 			return nil, r.ownedError(res, u.Owner, ns)
@@ -107,7 +109,7 @@ func (r *Registry) ownedError(res resource, owner, ns string) error {
 		remedy = "To give it its own topics and groups, rename it and declare it with mqadmin updateNamespace: " + err.Error()
 	}
 	remark := fmt.Sprintf("the %s belongs to the namespace %s, so a client of the namespace %s cannot use it. %s", res, owner, ns, remedy)
-	return protocol.Errorf(protocol.NoPermission, "%s", strings.TrimSpace(remark))
+	return failure.OtherNamespace.Errorf(protocol.NoPermission, "%s", strings.TrimSpace(remark))
 }
 
 func (r *Registry) updateCommand(ns string) string {

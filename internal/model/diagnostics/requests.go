@@ -159,7 +159,7 @@ func causeOf(code int32, cause failure.Cause, admitted bool) string {
 	switch cause {
 	case failure.Denied:
 		return CauseACL
-	case failure.FilterDisabled:
+	case failure.FilterDisabled, failure.OtherNamespace:
 		return CausePermission
 	case failure.RateLimit:
 		return CauseRateLimit

@@ -30,7 +30,8 @@ const (
 	Replicas        Cause = "replicas"         // too few replicas are in sync, or the quorum is lost
 	DiskFull        Cause = "disk-full"
 	RateLimit       Cause = "rate-limit"
-	Denied          Cause = "denied" // by ACL 1.0, which has no response code of its own
+	Denied          Cause = "denied"          // by ACL 1.0, which has no response code of its own
+	OtherNamespace  Cause = "other-namespace" // the topic or group belongs to another namespace than the client's
 
 	NotFound          Cause = "not-found"          // the message, client or statistic does not exist
 	Deleted           Cause = "deleted"            // retention has deleted the message that a consumer sends back
