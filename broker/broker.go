@@ -102,6 +102,7 @@ type Deps struct {
 
 	rejections *diagnostics.Recorder // set by withDefaults, so that all Brokers of a Member share it
 	repairs    *store.RepairLog      // likewise
+	admissions *innerlink.Admissions // likewise
 }
 
 // Broker is a RocketMQ Broker, either a master or a slave.
@@ -232,12 +233,10 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 	cfg.KeepTLS(b.log)
 	b.accounting = accounting.New(b.clock, deps.rejections)
 	b.limits = b.newLimits(&cfg)
-	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, b.limits.Internal, b.log)
+	links, err := b.newLinks(&cfg)
 	if err != nil {
 		return nil, err
 	}
-	links.AcceptAlternate(b.limits.Alternate)
-	links.RecordRejections(deps.rejections)
 	b.cfg.Store(&cfg)
 	b.storeHost = storeHost(&cfg, deps.Host)
 	b.lifecycle.bootMs = b.nowMs()
@@ -309,6 +308,9 @@ func (d Deps) withDefaults() Deps {
 	if d.LookupHost == nil {
 		d.LookupHost = net.DefaultResolver.LookupHost
 	}
+	if d.admissions == nil {
+		d.admissions = innerlink.NewAdmissions(d.Clock)
+	}
 	if d.repairs == nil {
 		d.repairs = store.NewRepairLog(d.Clock)
 	}
@@ -352,6 +354,9 @@ func (b *Broker) Store() *store.Store { return b.store }
 func (b *Broker) Handle(ctx context.Context, peer remoting.Peer, cmd *protocol.Command) (*protocol.Command, error) {
 	if !b.lifecycle.opened.Load() {
 		return nil, fmt.Errorf("the broker has not started yet: %w", remoting.ErrClosed)
+	}
+	if isSlaveRequest(cmd.Code) {
+		ctx = context.WithValue(ctx, inProcessKey{}, true)
 	}
 	return b.mux.Handle(ctx, peer, cmd)
 }

@@ -19,7 +19,6 @@ func TestEmptyValuesAreRejectedUnlessHarmless(t *testing.T) {
 		"configBlackList":             "deniedKeys has the usual ones",
 		"consoleWebhookFormat":        "JSON, as without the key",
 		"consoleWebhookLanguage":      "English, as without the key",
-		"innerLinkMode":               "plain, as without the key",
 		"regionId":                    "clients only copy it",
 		"rmqAddressServerDomain":      "a failed lookup is logged",
 		"rmqAddressServerSubGroup":    "a failed lookup is logged",

@@ -93,7 +93,7 @@ func NewMember(cfg Config, deps Deps, newVote func(election.Config) Vote) (*Memb
 	}
 	m.current.Store(first)
 	m.checkStore = first.replication.CheckOwner
-	links := first.replication.Links
+	links := first.replication.Links.ForVoters(m.voterHosts)
 	voterCfg := election.Config{
 		Voters: voters, Self: cfg.BrokerID, Bind: remoting.BareHost(cfg.BindAddress), Clock: deps.Clock,
 		Log: deps.Log.With().Str("part", "election").Logger(), Listen: links.Listen(deps.Listen), Dial: links.Dial(deps.Dial),

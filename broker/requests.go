@@ -103,6 +103,9 @@ func (b *Broker) requests() *remoting.Mux {
 	if guard := b.Guard(); guard != nil {
 		options = append(options, remoting.WithCheck(guard.Audit.Watch(guard.Check)))
 	}
+	if b.replication.Links.Protected() {
+		options = append(options, remoting.WithInterceptor(b.admitSlaves))
+	}
 	if b.gate != nil {
 		options = append(options, remoting.WithInterceptor(b.gate.Intercept))
 	}

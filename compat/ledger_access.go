@@ -10,6 +10,12 @@ var accessLedger = []Entry{
 			"(docs/reference/acl-1.md#permissions). Apache RocketMQ 4.9 checks only 14 request types. A send to a retry topic needs SUB on that " +
 			"topic's group. An unknown AccessKey gets the same response as a wrong signature.",
 		"An account must not exceed its configured permissions.", nil},
+	{"access-links", "access", Deliberate,
+		"With ACL or required client certificates, the HA and election ports admit only voters, peers that prove the internal credentials, " +
+			"the IP whitelist of ACL 1.0, and addresses from which a slave has authenticated on the main port in the last 2 minutes " +
+			"(docs/tls.md#slaves-and-voters). A Java slave therefore starts to replicate up to 10 s after its start and 3 s after a failover, or " +
+			"60 s without timerWheelEnable. innerLinkMode=plain turns this off. Apache RocketMQ serves anyone on these ports.",
+		"A slave without credentials could copy all messages.", nil},
 	{"acl1-white", "access", Deliberate, "The IP whitelist of ACL 1.0 lets remoting clients send, consume and read statistics. Administration and account management still need an admin's signature, and gRPC clients always need credentials. In Apache RocketMQ, a whitelisted address may do everything.", "A host on the same network must not gain control of the Broker.", nil},
 	{"acl1-files", "access", Deliberate,
 		"ACL 1.0 files are reloaded as a whole, so emptying one revokes its accounts (docs/reference/acl-1.md). Hidden files are ignored, " +

@@ -48,6 +48,7 @@ func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, w *web.Server, 
 	}
 	links.AcceptAlternate(alternate)
 	links.RecordRejections(rejections)
+	links.Protect(innerlink.MainPort{ACL: cfg.ProtectsVoter(), Trust: cfg.Trust})
 	for list := range strings.SplitSeq(cfg.ElectionVoters, ",") {
 		if strings.TrimSpace(list) == "" {
 			continue
@@ -60,7 +61,9 @@ func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, w *web.Server, 
 		if err != nil {
 			return fmt.Errorf("electionVoters=%s: the list has no voter with id 0, which is the NameServer's id", list)
 		}
-		node := vote.New(election.Config{
+		var node *vote.Node
+		links := links.ForVoters(func(context.Context) []string { return election.Addrs(node.KnownVoters()) })
+		node = vote.New(election.Config{
 			Voters: voters, Bind: remoting.BareHost(cfg.BindAddress), Dir: filepath.Join(filepath.Dir(cfg.KVConfigPath), "election-"+port),
 			Clock: clockwork.NewRealClock(), Log: log, Listen: links.Listen(p.listenFor(raftPurpose)), Dial: links.Dial(new(net.Dialer).DialContext), Aside: true,
 		})

@@ -4,7 +4,6 @@ package tls_test
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -83,8 +82,7 @@ func TestS15RollingRestartSecuresTheHAPort(t *testing.T) {
 	slaveHome := filepath.Dir(c.SlaveDir())
 	awaitReplicated(t, c.Broker, slave)
 	unauthenticated := writePlain(t, port, emptySlave)
-	log, _ := io.ReadAll(io.LimitReader(unauthenticated.Conn(), 120))
-	require.Contains(t, string(log), "secret", "as with Java")
+	requireSecret(t, unauthenticated.Conn()) // as with Java
 	unauthenticated.Close()
 
 	for _, mode := range []string{"tls", "enforcing"} {

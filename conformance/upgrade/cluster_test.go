@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The cluster under test: a NameServer and three Brokers that elect their master, each run from either release.
+// The cluster under test: a NameServer and three Brokers with ACL that elect their master, each run from either release.
 
 package upgrade
 
@@ -24,6 +24,11 @@ import (
 )
 
 const pollInterval = 200 * time.Millisecond
+
+// The internal credentials, which the clients and tools use too.
+const user, password = "inner", "secret-of-inner"
+
+var credentials = fmt.Sprintf(`innerClientAuthenticationCredentials={"accessKey":%q,"secretKey":%q}`, user, password)
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
@@ -88,7 +93,7 @@ func startCluster(t *testing.T, in target.Installation) *cluster {
 	for id := 1; id <= 3; id++ {
 		c.brokers = append(c.brokers, c.newServer(fmt.Sprint("Broker ", id), "mqbroker", "brokerName=broker-a", fmt.Sprint("brokerId=", id),
 			"brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1", "namesrvAddr="+c.names.addr, "electionVoters="+voters, "inSyncReplicas=2",
-			"mappedFileSizeCommitLog=1048576"))
+			"mappedFileSizeCommitLog=1048576", "authenticationEnabled=true", "authorizationEnabled=true", credentials))
 	}
 	c.start(c.names, in)
 	for _, b := range c.brokers {
@@ -152,6 +157,7 @@ func (c *cluster) awaitInSync(b *server) {
 func (c *cluster) adminCommand(args ...string) *exec.Cmd {
 	in := c.tools
 	in.Home = c.names.home
+	in.Env = append(slices.Clone(in.Env), "ROCKETMQ_ACCESS_KEY="+user, "ROCKETMQ_SECRET_KEY="+password)
 	return in.Command("mqadmin", append(args, "--strict", "-n", c.names.addr)...)
 }
 

@@ -66,14 +66,16 @@ func startTraffic(t *testing.T, namesrv string) *traffic {
 	rlog.SetLogLevel("fatal")
 	r := &traffic{t: t, consumed: map[string]bool{}}
 	names := primitive.NamesrvAddr{namesrv}
+	keys := primitive.Credentials{AccessKey: user, SecretKey: password}
 	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(names), consumer.WithGroupName("billing"), consumer.WithInstance("consumer"),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithCredentials(keys))
 	require.NoError(t, err)
 	require.NoError(t, c.Subscribe(topic, consumer.MessageSelector{}, r.consume))
 	require.NoError(t, c.Start())
 	t.Cleanup(func() { _ = c.Shutdown() })
 
-	p, err := rocketmq.NewProducer(producer.WithNameServer(names), producer.WithGroupName("shop"), producer.WithInstanceName("producer"))
+	p, err := rocketmq.NewProducer(producer.WithNameServer(names), producer.WithGroupName("shop"), producer.WithInstanceName("producer"),
+		producer.WithCredentials(keys))
 	require.NoError(t, err)
 	require.NoError(t, p.Start())
 	t.Cleanup(func() { _ = p.Shutdown() })

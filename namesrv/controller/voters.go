@@ -35,6 +35,14 @@ func (s *Server) members() (members []member) {
 	return members
 }
 
+// raftAddrs returns the current members' addresses for Raft.
+func (s *Server) raftAddrs(context.Context) (addrs []string) {
+	for _, m := range s.machine.voter.Members() {
+		addrs = append(addrs, m.Addr)
+	}
+	return addrs
+}
+
 // parseEntry reads a member: ID-HOST:PORT, or with jRaft its Raft address and its address for requests.
 func (q *quorum) parseEntry(entry string) (m member, ok bool) {
 	if q.jRaft {

@@ -126,6 +126,8 @@ type Deps struct {
 	Listen     func(network, addr string) (net.Listener, error)
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
 	NewLogID   func() int64 // returns a random positive id for a commit log
+
+	MayReplicate func(c *remoting.Call) bool // reports whether the sender may read all messages
 }
 
 // node is the replication state that masters and slaves have in common.
@@ -269,9 +271,9 @@ func (m *Manager) Prepare() error {
 	switch most, _ := m.staticReplicas(); {
 	case err == nil:
 		m.listener = l
-		if m.cfg.AccessControl && !m.Links.Enforcing() {
+		if m.cfg.AccessControl && !m.Links.Protected() {
 			m.Log.Warn().Str("address", m.cfg.HABindAddr).
-				Msg("the HA port is not authenticated, so any client that reaches it can read all messages: innerLinkMode=enforcing closes it")
+				Msg("the HA port is not authenticated, so any client in a trusted network can read all messages: remove innerLinkMode=plain or authenticationDryRun to close it")
 		}
 	case most > 1 || m.epoch != nil:
 		return err

@@ -78,7 +78,7 @@ func openManager(t *testing.T, disk vfs.FS, cfg Config, epoch *Epoch) (*testMana
 		Settings: func() Settings { return Settings{Settings: &settings} },
 		Addr:     func() string { return "b:10911" },
 		Pending:  groupcommit.New(clock, 10, func() groupcommit.Timeouts { return groupcommit.Timeouts{Disk: time.Minute, Slaves: time.Minute} }),
-		FS:       disk, Clock: clock, Links: links, NewLogID: func() int64 { return 1 + rand.Int64N(1<<62) },
+		FS:       disk, Clock: clock, Links: links, MayReplicate: func(*remoting.Call) bool { return true }, NewLogID: func() int64 { return 1 + rand.Int64N(1<<62) },
 	}, epoch)
 
 	storeCfg := store.DefaultConfig()

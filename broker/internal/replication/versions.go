@@ -212,7 +212,9 @@ func (m *Manager) serveVersionPoll(ctx context.Context, c *remoting.Call) error 
 	if err := rpc.DecodeBody(c.Request(), &poll); err != nil {
 		return err
 	}
-	m.sources.notePoll(&poll, m.cfg.ClusterName)
+	if m.MayReplicate(c) { // the store trusts the bytes that it reads from this address
+		m.sources.notePoll(&poll, m.cfg.ClusterName)
+	}
 	m.space.notePoll(&poll)
 	m.nameConnection(&poll)
 	m.silence.identify(poll.HAAddr, c.PeerID())

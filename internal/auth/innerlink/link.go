@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package innerlink secures HA (replication) and Raft connections, which carry no signed requests, with TLS and a shared
-// secret: both ends prove that they have the same internal credentials. Java's HA port has neither.
+// secret: both ends prove that they have the same internal credentials. Java's HA port has neither, so unless
+// innerLinkMode=enforcing, a peer without that proof is admitted by its address (admit.go).
 //
 // link.go: the configuration keys, and outgoing connections.
 package innerlink
@@ -14,7 +15,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
 	"rocketd/internal/base/certs"
@@ -32,30 +32,37 @@ const (
 
 // InnerConfig holds the security settings of HA (replication) and Raft connections.
 type InnerConfig struct {
-	// How this server connects to its master's HA port and to other voters ([tls.md](tls.md#slaves-and-voters)).
-	// `plain`: without TLS. `tls`: with TLS. Both modes accept either kind of connection. `enforcing`: TLS is required
-	// in both directions, and peers must have the same `innerClientAuthenticationCredentials`.
+	// How the HA and election ports are protected ([tls.md](tls.md#slaves-and-voters)). If empty, a server with ACL or
+	// required client certificates admits only its voters, and slaves that have authenticated on the main port. `tls`:
+	// the same, and this server connects to its master with TLS. `enforcing`: TLS is required in both directions, and
+	// peers must have the same `innerClientAuthenticationCredentials`. `plain`: anyone in `trustedNetworks` is admitted.
 	InnerLinkMode string `conf:"innerLinkMode,static"`
-	// Addresses and networks, separated by `;`, of servers that support only `plain`, such as Java Brokers. They are
+	// Addresses and networks, separated by `;`, of servers that support only plaintext, such as Java Brokers. They are
 	// trusted in every mode.
 	InnerLinkPlainAddresses string `conf:"innerLinkPlainAddresses,static"`
 }
 
 // DefaultInnerConfig returns the defaults, which interoperate with Java Brokers.
-func DefaultInnerConfig() InnerConfig { return InnerConfig{InnerLinkMode: Plain} }
+func DefaultInnerConfig() InnerConfig { return InnerConfig{} }
 
 // ErrPeerAuthentication is wrapped by the error of a connection that fails the TLS or credentials check of innerLinkMode.
 var ErrPeerAuthentication = errors.New("peer authentication failed (innerLinkMode)")
 
 // Links dials and accepts the HA and Raft connections of one server.
 type Links struct {
-	enforcing bool
+	mode      string // innerLinkMode in lower case
 	plain     remoting.Networks
 	account   remoting.Credentials
 	alternate remoting.Credentials // second internal credentials, also accepted during a rotation
 	server    *certs.Server
-	client    *certs.Client // TLS settings for outgoing connections; nil for plaintext
+	client    *certs.Client
+	dialsTLS  bool
+	mutualTLS bool // the main port requires a client certificate
+	ownCA     bool // and accepts only those of the configured CA
 	log       zerolog.Logger
+
+	main  MainPort
+	peers peers
 
 	rejections *diagnostics.Recorder
 }
@@ -66,26 +73,24 @@ func New(cfg InnerConfig, secure certs.TLSConfig, account remoting.Credentials, 
 	if err != nil {
 		return nil, err
 	}
-	mode := strings.ToLower(cfg.InnerLinkMode)
 	l := &Links{
-		enforcing: mode == Enforcing, plain: plain, account: account, server: secure.TLSServer(log),
+		mode: strings.ToLower(cfg.InnerLinkMode), plain: plain, account: account, server: secure.PeerServer(log),
+		mutualTLS: secure.AuthenticatesClients(), ownCA: secure.AdmitsOnlyCertificates(),
 		// rate-limit the log: a rejected peer reconnects immediately
 		log: log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute}),
 	}
-	l.rejections = diagnostics.NewRecorder(clockwork.NewRealClock(), log)
-	if l.server == nil { // tls.server.mode=disabled applies to clients only
-		l.server = secure.ServerOf(nil, log)
-	}
+	l.Protect(MainPort{})
+	l.rejections = diagnostics.NewRecorder(l.main.Clock, log)
+	secure.UseTLS = true
+	l.client, l.dialsTLS = secure.TLSClient(log), l.mode == TLS || l.Enforcing()
 	switch {
-	case mode == Plain || mode == "":
+	case l.mode == Plain || l.mode == "":
 		return l, nil
-	case mode != TLS && !l.enforcing:
+	case !l.dialsTLS:
 		return nil, fmt.Errorf("innerLinkMode=%s: must be plain, tls or enforcing", cfg.InnerLinkMode)
-	case l.enforcing && account.SecretKey == "":
+	case l.Enforcing() && account.SecretKey == "":
 		return nil, errors.New("innerLinkMode=enforcing needs innerClientAuthenticationCredentials, which the servers use to authenticate each other")
 	}
-	secure.UseTLS = true
-	l.client = secure.TLSClient(log)
 	_, err = l.client.Config()
 	return l, err
 }
@@ -97,8 +102,8 @@ func (l *Links) AcceptAlternate(account remoting.Credentials) { l.alternate = ac
 // RecordRejections records rejected connections in r, and not only in the log. Call it before the first connection.
 func (l *Links) RecordRejections(r *diagnostics.Recorder) { l.rejections = r.WithLog(l.log) }
 
-// Enforcing reports whether unauthenticated peers are rejected.
-func (l *Links) Enforcing() bool { return l.enforcing }
+// Enforcing reports whether peers must prove that they have the internal credentials.
+func (l *Links) Enforcing() bool { return l.mode == Enforcing }
 
 func (l *Links) isPlain(nc net.Conn) bool {
 	return l.plain.Has(remoting.AddrPort(nc.RemoteAddr().String()).Addr())
@@ -111,7 +116,7 @@ type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 func (l *Links) Dial(dial Dial) Dial {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, network, addr)
-		if err != nil || l.client == nil || l.isPlain(nc) {
+		if err != nil || !l.dialsTLS || l.isPlain(nc) {
 			return nc, err
 		}
 		stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
@@ -121,7 +126,7 @@ func (l *Links) Dial(dial Dial) Dial {
 			err = l.authenticateOutgoing(secure)
 		}
 		if !stop() {
-			err = ctx.Err()
+			return nil, ctx.Err()
 		}
 		if err != nil {
 			_ = nc.Close() // the handshake error is the one to report

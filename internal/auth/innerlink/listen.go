@@ -6,6 +6,7 @@ package innerlink
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/remoting"
 )
 
 // maxUnauthenticated limits the connections per port that have not passed the check yet. The oldest is closed first, so
@@ -35,16 +37,19 @@ func (l *Links) Listen(listen Listen) Listen {
 		if err != nil {
 			return nil, err
 		}
-		return &listener{Listener: port, links: l}, nil
+		open, stop := context.WithCancel(context.Background())
+		return &listener{Listener: port, links: l, open: open, stop: stop}, nil
 	}
 }
 
 type listener struct {
 	net.Listener
 	links *Links
+	open  context.Context // ends when the listener is closed
+	stop  context.CancelFunc
 
 	mu              sync.Mutex
-	unauthenticated []*certs.Either // connections not yet authenticated, oldest first; some may be closed
+	unauthenticated []*acceptedConn // connections not yet authenticated, oldest first; some may be closed
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -52,16 +57,19 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := &certs.Either{Conn: nc, Server: l.links.server}
-	accepted := &acceptedConn{Either: conn, rejections: l.links.rejections}
+	open, stop := context.WithCancel(l.open)
+	conn := &acceptedConn{Either: &certs.Either{Conn: nc, Server: l.links.server}, rejections: l.links.rejections, stop: stop}
 	conn.Check = func(secure *tls.Conn) error {
-		if err := l.links.check(nc, secure); err != nil {
-			accepted.rejectUnauthenticated(err)
+		defer stop()
+		if err := l.links.check(open, nc, secure); err != nil {
+			if l.open.Err() == nil {
+				conn.rejectUnauthenticated(err)
+			}
 			return fmt.Errorf("%w: %w", ErrPeerAuthentication, err)
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.unauthenticated = slices.DeleteFunc(l.unauthenticated, func(e *certs.Either) bool { return e == conn })
+		l.unauthenticated = slices.DeleteFunc(l.unauthenticated, func(c *acceptedConn) bool { return c == conn })
 		return nil
 	}
 	l.mu.Lock()
@@ -71,7 +79,12 @@ func (l *listener) Accept() (net.Conn, error) {
 		l.unauthenticated = slices.Delete(l.unauthenticated, 0, 1)
 	}
 	l.unauthenticated = append(l.unauthenticated, conn)
-	return accepted, nil
+	return conn, nil
+}
+
+func (l *listener) Close() error {
+	l.stop()
+	return l.Listener.Close()
 }
 
 // acceptedConn keeps its first bytes, which tell a slave or voter from a client at the wrong port.
@@ -79,6 +92,12 @@ type acceptedConn struct {
 	*certs.Either
 	rejections *diagnostics.Recorder
 	first      []byte
+	stop       context.CancelFunc // interrupts a check that waits for the peer's admission
+}
+
+func (c *acceptedConn) Close() error {
+	c.stop()
+	return c.Either.Close()
 }
 
 func (c *acceptedConn) Read(b []byte) (int, error) {
@@ -112,7 +131,10 @@ func (c *acceptedConn) rejectUnauthenticated(err error) {
 		variant = "credentials"
 	}
 	switch {
-	case errors.Is(err, errPlain), errors.Is(err, errCredentials):
+	case errors.Is(err, remoting.ErrUntrusted):
+		c.rejections.Record(diagnostics.Connection(c.LocalAddr(), c.RemoteAddr().String(), diagnostics.CauseUntrusted, remoting.UntrustedReason, nil))
+		return
+	case errors.Is(err, errPlain), errors.Is(err, errCredentials), errors.Is(err, errUnknownSlave), errors.Is(err, errUnknownVoter):
 		cause, reason, err = diagnostics.CausePeer, err.Error(), nil
 	case diagnostics.IsProbe(err):
 		return
@@ -122,15 +144,27 @@ func (c *acceptedConn) rejectUnauthenticated(err error) {
 	c.rejections.Record(e)
 }
 
-func (l *Links) check(nc net.Conn, secure *tls.Conn) error {
-	switch {
-	case secure != nil:
-		return l.authenticateIncoming(secure)
-	case l.client == nil || l.isPlain(nc):
-		return nil
-	case l.enforcing:
-		return errPlain
+// check returns nil if the peer is admitted. secure is nil for plaintext.
+func (l *Links) check(ctx context.Context, nc net.Conn, secure *tls.Conn) (err error) {
+	listed, proven := l.isPlain(nc), false
+	if secure != nil {
+		proven, err = l.authenticateIncoming(secure)
+	} else if l.Enforcing() && !listed {
+		err = errPlain
 	}
-	l.log.Warn().Err(errPlain).Stringer("peer", nc.RemoteAddr()).Msg(wouldReject)
-	return nil
+	if err != nil {
+		return err
+	}
+	remote := nc.RemoteAddr().String()
+	if err := l.main.Trust.Check(remote, listed || proven || l.Protected() && (l.main.ACL || l.ownCA)); err != nil || listed || proven {
+		return err
+	}
+	certified := secure != nil && l.mutualTLS && !l.main.ACL // the handshake has checked the certificate
+	if l.Protected() && !certified {
+		err = l.awaitAdmission(ctx, remoting.AddrPort(remote).Addr())
+	}
+	if err == nil && secure == nil && l.mode == TLS {
+		l.log.Warn().Err(errPlain).Str("peer", remote).Msg(wouldReject)
+	}
+	return err
 }

@@ -57,28 +57,29 @@ func (l *Links) authenticateOutgoing(secure *tls.Conn) error {
 	return l.proofMismatch(secure)
 }
 
-func (l *Links) authenticateIncoming(secure *tls.Conn) error {
+// authenticateIncoming reports whether the peer has the internal credentials. Empty credentials prove nothing.
+func (l *Links) authenticateIncoming(secure *tls.Conn) (proven bool, err error) {
 	expected, own, err := proofs(secure, l.account)
 	if err != nil {
-		return err
+		return false, err
 	}
 	received, err := readProof(secure)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if !hmac.Equal(received, expected) && l.alternate.SecretKey != "" { // respond with the credentials that the peer used
 		if expected, own, err = proofs(secure, l.alternate); err != nil {
-			return err
+			return false, err
 		}
 	}
-	proven := hmac.Equal(received, expected)
+	proven = hmac.Equal(received, expected)
 	if !proven {
 		clear(own)
 	}
 	if _, err := secure.Write(own); err != nil || proven {
-		return err
+		return proven && l.account.SecretKey != "", err
 	}
-	return l.proofMismatch(secure)
+	return false, l.proofMismatch(secure)
 }
 
 func readProof(r io.Reader) ([]byte, error) {
@@ -89,9 +90,11 @@ func readProof(r io.Reader) ([]byte, error) {
 
 // proofMismatch rejects the peer only in enforcing mode, so that credentials can be changed server by server.
 func (l *Links) proofMismatch(secure *tls.Conn) error {
-	if l.enforcing {
+	if l.Enforcing() {
 		return errCredentials
 	}
-	l.log.Warn().Err(errCredentials).Stringer("peer", secure.RemoteAddr()).Msg(wouldReject)
+	if l.mode != "" {
+		l.log.Warn().Err(errCredentials).Stringer("peer", secure.RemoteAddr()).Msg(wouldReject)
+	}
 	return nil
 }

@@ -94,3 +94,11 @@ func AddrOf(voters []Voter, id int64) string {
 	}
 	return ""
 }
+
+// Addrs returns the voters' addresses.
+func Addrs(voters []Voter) (addrs []string) {
+	for _, v := range voters {
+		addrs = append(addrs, v.Addr)
+	}
+	return addrs
+}

@@ -22,6 +22,14 @@ func (n *Node) CheckVoter() error {
 	return err
 }
 
+// KnownVoters returns the members, including those that are still catching up.
+func (n *Node) KnownVoters() (voters []election.Voter) {
+	for _, m := range n.voter.Members() {
+		voters = append(voters, election.Voter{ID: m.ID, Addr: m.Addr})
+	}
+	return voters
+}
+
 // CurrentVoters returns the members that have a vote. After an online change they may differ from Config.Voters.
 func (n *Node) CurrentVoters() (voters []election.Voter) {
 	for _, m := range n.voter.Members() {

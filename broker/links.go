@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// links.go: whom the HA and election ports admit (internal/auth/innerlink). Deviation: LEDGER.md, access-links.
+
+package broker
+
+import (
+	"context"
+	"net/netip"
+
+	"rocketd/broker/internal/replication"
+	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/raft/election"
+	"rocketd/protocol"
+	"rocketd/remoting"
+)
+
+func (c *Config) enforcesACL() bool {
+	return (c.AuthenticationEnabled || c.ACLEnable) && !c.AuthenticationDryRun
+}
+
+// newLinks returns the Links of the HA port.
+func (b *Broker) newLinks(cfg *Config) (*innerlink.Links, error) {
+	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, b.limits.Internal, b.log)
+	if err != nil {
+		return nil, err
+	}
+	links.AcceptAlternate(b.limits.Alternate)
+	links.RecordRejections(b.deps.rejections)
+	links.Protect(innerlink.MainPort{ACL: cfg.enforcesACL(), Trust: cfg.Trust, Clock: b.clock, LookupHost: b.deps.LookupHost})
+	return links.ForSlaves(b.deps.admissions, b.isWhitelisted,
+		func(context.Context) []string { return b.replication.BrokerVoters() },
+		func(ctx context.Context) []string { return b.replication.SlaveHAHosts(ctx) }), nil
+}
+
+// isWhitelisted reports whether ACL 1.0 lets addr read every topic without a signature, which slaves of 4.x rely on.
+func (b *Broker) isWhitelisted(addr netip.Addr) bool {
+	plain := b.auth.Guard.Plain
+	return plain != nil && plain.Rules().IsWhite(addr, "")
+}
+
+// isSlaveRequest reports whether slaves send a request before they connect to the HA port, or periodically.
+func isSlaveRequest(code int32) bool {
+	return code == protocol.GetAllTopicConfig || code == protocol.GetAllDelayOffset || code == protocol.GetTimerCheckPoint || code == protocol.ExchangeBrokerHAInfo
+}
+
+// inProcessKey marks the context of a slave request that the console or the Proxy of this process makes.
+type inProcessKey struct{}
+
+// admitSlaves is an interceptor that opens the HA port to the sender of a slave's request.
+func (b *Broker) admitSlaves(ctx context.Context, c *remoting.Call) error {
+	if !isSlaveRequest(c.Request().Code) || ctx.Value(inProcessKey{}) != nil {
+		return nil
+	}
+	if _, relayed := c.Request().Field(protocol.ExtForClient); !relayed && b.mayReplicate(c) {
+		b.deps.admissions.Admit(c.RemoteAddr())
+	}
+	return nil
+}
+
+// mayReplicate reports whether the sender of an accepted request may read all messages.
+func (b *Broker) mayReplicate(c *remoting.Call) bool {
+	cfg := b.cfg.Load()
+	if !cfg.enforcesACL() || c.Exempt() {
+		return true
+	}
+	var needs []protocol.Need
+	if !cfg.AuthorizationDryRun {
+		needs, _ = replication.CommitLogNeeds(c, nil) // it never fails
+	}
+	return b.auth.Guard.CheckPermission(c.User(), c.Origin(), needs...) == nil
+}
+
+// voterHosts returns the addresses of the group's voters, including online changes.
+func (m *Member) voterHosts(context.Context) []string {
+	voters := m.voters
+	if v, ok := m.voter.(interface{ KnownVoters() []election.Voter }); ok && m.dledger == nil { // DLedger's voters have aliases
+		voters = v.KnownVoters()
+	}
+	return election.Addrs(voters)
+}
