@@ -27,7 +27,7 @@ func newNamespaces(b *Broker, cfg *Config) *namespaces.Registry {
 		Remaining:     func(ctx context.Context) []diagnostics.Remaining { return b.drain.Report(ctx).Remaining },
 		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
 		CheckMaster:   b.checkMaster,
-		Replicate:     func() error { return b.replication.PublishLeases() }, // a slave confirms a version only with all metadata
+		Replicate:     func(ctx context.Context) error { return b.replication.PublishOwners(ctx) },
 		Announce:      b.registrar.Announce,
 		TopicsChanged: func() { b.registrar.TopicsChanged() },
 		OtherMasters:  b.cluster.OtherMasters, Call: b.cluster.Call,

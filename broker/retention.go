@@ -158,7 +158,7 @@ func (b *Broker) newArchive(cfg *Config) (_ *backlog.Service, err error) {
 		Metadata: func(ctx context.Context) (map[string][]byte, error) {
 			return restore.Source{
 				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.replication.Modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
-				OldestUnacked: b.pops.OldestUnacked,
+				OldestUnacked: b.pops.OldestUnacked, Namespaces: b.namespaces.Backup(),
 			}.Encode(ctx)
 		},
 		CheckCurrent: func() error {

@@ -76,16 +76,6 @@ func anomaly(b *Broker, cause string) diagnostics.Discard {
 	return diagnostics.Discard{}
 }
 
-func TestIgnoredNamespaceIsReported(t *testing.T) {
-	b := newBareBroker(t, nil)
-	b.mustSend("T", "", "m")
-	require.Zero(t, anomaly(b.Broker, diagnostics.IgnoredNamespace))
-	b.mustSend("T", "nsd=true ns=production", "m")
-	require.Equal(t, "production", anomaly(b.Broker, diagnostics.IgnoredNamespace).Remark)
-	b.mustCall(protocol.PullMessage, pullFields("T", 0, "nsd=true ns=test"), "")
-	require.Equal(t, "test", anomaly(b.Broker, diagnostics.IgnoredNamespace).Remark)
-}
-
 func TestNewBatchCQTopicGetsOrdinaryQueues(t *testing.T) {
 	b := newBareBroker(t, nil)
 	require.Contains(t, b.mustCall(protocol.UpdateAndCreateTopic, newTopicFields("T", "attributes=+queue.type=BatchCQ"), "").Remark, "SimpleCQ")

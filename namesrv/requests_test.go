@@ -46,6 +46,7 @@ var goodRequests = map[int32]goodRequest{
 	protocol.GetHasUnitSubTopicList:        {},
 	protocol.GetHasUnitSubUnunitTopicList:  {},
 	protocol.UpdateNamesrvConfig:           {"", "orderMessageEnable=true\n"},
+	protocol.GetNamespaces:                 {},
 	protocol.GetNamesrvConfig:              {},
 	protocol.QueryDataVersion:              {"brokerName=b brokerAddr=10.0.0.1:1 clusterName=C brokerId=0", `{"counter":1,"stateVersion":0,"timestamp":1}`},
 	protocol.GetBrokerMemberGroup:          {"clusterName=C brokerName=b", ""},

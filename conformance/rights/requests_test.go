@@ -37,6 +37,9 @@ var notInJava = []request{
 	{protocol.SkipUnreadableMessage, "topic=T group=G", "", "Topic:T Update, Group:G Update", ""},
 	{protocol.ForgetSlave, "", "", "Cluster: Update", ""},
 	{protocol.ReadCommitLog, "run=1 offset=0 size=100", "", "Topic:* Sub|Get, Cluster: Get", ""},
+	{protocol.UpdateNamespace, "name=prod dryRun=true", "", "Cluster: Update", ""},
+	{protocol.DeleteNamespace, "name=prod dryRun=true", "", "Cluster: Update", ""},
+	{protocol.GetNamespaces, "", "", "Cluster: Get", ""},
 	{protocol.GetVoters, "", "", "Cluster: Get", ""},
 	{protocol.UpdateVoters, "remove=2", "", "Cluster: Update", ""},
 }

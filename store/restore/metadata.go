@@ -19,12 +19,13 @@ import (
 
 // The kinds of metadata. All but kindQueues have the name and the format of a file in the config directory.
 const (
-	kindTopics   = "topics"
-	kindMappings = "topicQueueMapping"
-	kindGroups   = "subscriptionGroup"
-	kindModes    = "messageRequestMode"
-	kindOffsets  = "consumerOffset"
-	kindQueues   = "queues"
+	kindTopics     = "topics"
+	kindMappings   = "topicQueueMapping"
+	kindGroups     = "subscriptionGroup"
+	kindModes      = "messageRequestMode"
+	kindOffsets    = "consumerOffset"
+	kindNamespaces = "namespaces"
+	kindQueues     = "queues"
 )
 
 type topicsFile struct {
@@ -54,6 +55,8 @@ type Source struct {
 	Offsets  *metadata.Offsets
 	Modes    *metadata.RequestModes
 	Mappings func(map[string]*protocol.TopicConfig) map[string]fastjson.Raw
+	// Namespaces is the table of owners, or nil.
+	Namespaces any
 	// IsSystem reports whether a topic's queues start again at 0 in a restored store.
 	IsSystem func(topic string) bool
 	// OldestUnacked returns a function for the lowest offset that a group has popped and not acknowledged, or math.MaxInt64. A pop
@@ -109,6 +112,9 @@ func (s Source) Encode(ctx context.Context) (map[string][]byte, error) {
 	}
 	if mappings := s.Mappings(topics); len(mappings) > 0 {
 		tables[kindMappings] = map[string]map[string]fastjson.Raw{"topicQueueMappingInfoMap": mappings}
+	}
+	if s.Namespaces != nil {
+		tables[kindNamespaces] = s.Namespaces
 	}
 	var modes bytes.Buffer
 	w := bufio.NewWriter(&modes)

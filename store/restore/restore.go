@@ -176,7 +176,7 @@ func (m *archivedTables) write(fsys vfs.FS, dir string, saved map[string][]byte)
 	files := map[string][]byte{kindGroups: []byte(`{"subscriptionGroupTable":{}}`)}
 	maps.Copy(files, saved)
 	err := errors.Join(encodeAll(files, map[string]any{kindTopics: m.topicsFile, kindOffsets: m.offsetsFile}), vfs.MkdirAllSync(fsys, dir))
-	for _, kind := range []string{kindTopics, kindMappings, kindGroups, kindModes, kindOffsets} {
+	for _, kind := range []string{kindTopics, kindMappings, kindGroups, kindModes, kindNamespaces, kindOffsets} {
 		if data, ok := files[kind]; ok && err == nil {
 			err = vfs.WriteFileAtomic(fsys, path.Join(dir, kind+".json"), data)
 		}

@@ -142,7 +142,7 @@ func (r *Registry) claim(ctx context.Context, ns string, names []resource) error
 	if len(waiting) == 0 {
 		return nil
 	}
-	if err := r.deps.Replicate(); err != nil {
+	if err := r.deps.Replicate(ctx); err != nil {
 		return protocol.Errorf(protocol.ServiceNotAvailable, "failed to replicate that the %s belongs to the namespace %s: %v", waiting[0], ns, err)
 	}
 	for _, res := range waiting {

@@ -217,6 +217,15 @@ func parseRecords(body []byte) (table recordTable, err error) {
 	return table, err
 }
 
+// Backup returns the table for the archive, or nil while no namespace has used a plain name.
+func (r *Registry) Backup() any {
+	for range r.usesInOrder() {
+		all, _ := r.records.All()
+		return recordTable{Records: all}
+	}
+	return nil
+}
+
 // Follow replaces a slave's table with its master's.
 func (r *Registry) Follow(body []byte) error {
 	master, err := parseRecords(body)

@@ -40,10 +40,10 @@ type Deps struct {
 	Remaining     func(ctx context.Context) []diagnostics.Remaining // the messages that are still to be consumed
 
 	IsMaster      func() bool
-	CheckMaster   func() error              // fails unless this is a master that accepts changes
-	Replicate     func() error              // returns when the replicas that may take over have the metadata
-	Announce      func(ctx context.Context) // returns when the NameServers have the topics
-	TopicsChanged func()                    // like Announce, but does not wait
+	CheckMaster   func() error                    // fails unless this is a master that accepts changes
+	Replicate     func(ctx context.Context) error // returns when the replicas that may take over have the metadata
+	Announce      func(ctx context.Context)       // returns when the NameServers have the topics
+	TopicsChanged func()                          // like Announce, but does not wait
 
 	OtherMasters func(ctx context.Context) (addrs []string, err error)
 	Call         func(ctx context.Context, addr string, req *protocol.Command) (*protocol.Command, error)

@@ -38,3 +38,13 @@ func (n *node) mergeNamespaces(ctx context.Context, addr string) error {
 	}
 	return n.Namespaces.Restore(theirs)
 }
+
+// PublishOwners returns when the replicas that a send waits for have the current owners. Like PublishLeases, it briefly waits for
+// the other slaves too, because they serve pulls.
+func (m *Manager) PublishOwners(ctx context.Context) error {
+	version := m.versions.increment()
+	if err := m.PublishLeases(); err != nil || m.epoch != nil { // an elected master has waited for its possible successors
+		return err
+	}
+	return m.awaitVersion(ctx, version)
+}

@@ -33,7 +33,7 @@ var concerns = []struct {
 		[]Kind{ClientCrash, Elect, Reset, Pause, RestartAll},
 	},
 	{ // replicated metadata
-		[]string{"acl", "admin", "auto-create", "mqadmin", "recreate", "recreate-pending", "reset", "pop-latest"},
+		[]string{"acl", "admin", "auto-create", "mqadmin", "namespaces", "recreate", "recreate-pending", "reset", "pop-latest"},
 		[]Kind{LagCrash, SaveCrash, FullDisk, FailoverLoop, Promote},
 	},
 	{ // requests whose responses are lost
@@ -62,9 +62,9 @@ func (p Plan) relevantKinds() (kinds []Kind) {
 	return slices.DeleteFunc(kinds, func(k Kind) bool { return !k.appliesTo(p) })
 }
 
-// canDrain reports whether a drain has something to wait for, and can finish. Two workloads leave topics without consumers.
+// canDrain reports whether a drain has something to wait for, and can finish. Three workloads leave topics without consumers.
 func (p Plan) canDrain() bool {
 	drainable := slices.ContainsFunc(p.Workloads, func(name string) bool { return slices.Contains(workload.Drainable, name) })
-	unconsumed := slices.Contains(p.Workloads, "admin") || slices.Contains(p.Workloads, "auto-create")
+	unconsumed := slices.Contains(p.Workloads, "admin") || slices.Contains(p.Workloads, "auto-create") || slices.Contains(p.Workloads, "namespaces")
 	return drainable && !unconsumed && !p.HasRoutes() && !p.HasArchive()
 }

@@ -103,6 +103,7 @@ var workloads = []Workload{
 	{Name: "recreate", start: recreate},
 	{Name: "recreate-pending", start: recreatePending},
 	{Name: "auto-create", start: autoCreate},
+	{Name: "namespaces", start: namespaces},
 	{Name: "archive", start: archiveReserved, Archive: true},
 	{Name: "archive-unconsumed", start: archiveUnconsumed, Archive: true, Keys: map[string]string{"archiveUnconsumedTime": ArchiveHours}},
 	{Name: history.Canary, start: canary},
