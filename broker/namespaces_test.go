@@ -63,7 +63,11 @@ func TestANewNameBelongsToTheFirstNamespaceThatUsesIt(t *testing.T) {
 
 	b = newTenantBroker(t, disk)
 	require.Equal(t, "the topic orders belongs to the namespace prod, so a client of the namespace test cannot use it. "+
-		"To give test its own topics and groups, run: mqadmin updateNamespace -c DefaultCluster --namespace test", b.sendAs(protocol.NoPermission, "test", "orders").Remark)
+		"To give test its own topics and groups, run: mqadmin updateNamespace -c DefaultCluster --namespace test",
+		b.sendAs(protocol.NoPermission, "test", "orders").Remark)
+	report, err := fastjson.Marshal(b.deps.rejections.ReportTo(""))
+	require.NoError(t, err)
+	require.Contains(t, string(report), "belongs to the namespace prod", "mqadmin doctor shows the reason")
 	b.expect(protocol.NoPermission, protocol.HeartBeat, "ns=test", heartbeatBody("t", "H", 0, false, "orders"))
 	b.expect(protocol.NoPermission, protocol.PullMessage, pullFields("orders", 0, "consumerGroup=H ns=test"), "")
 	b.expect(protocol.NoPermission, protocol.UpdateConsumerOffset, "consumerGroup=G topic=other queueId=0 commitOffset=9 ns=test", "")

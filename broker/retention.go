@@ -157,7 +157,8 @@ func (b *Broker) newArchive(cfg *Config) (_ *backlog.Service, err error) {
 		Random:     func() int64 { return b.rand.Int64N(math.MaxInt64) },
 		Metadata: func(ctx context.Context) (map[string][]byte, error) {
 			return restore.Source{
-				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.replication.Modes, Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
+				Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.replication.Modes,
+				Mappings: b.static.Details, IsSystem: b.keptWithoutTopic,
 				OldestUnacked: b.pops.OldestUnacked, Namespaces: b.namespaces.Backup(),
 			}.Encode(ctx)
 		},

@@ -5,12 +5,12 @@
 package compat
 
 var namespaceLedger = []Entry{
-	{"namespace-declared", "client", Deliberate,
+	{"namespace-declared", "protocol", Deliberate,
 		"A namespace (namespaceV2, or that of gRPC) that mqadmin updateNamespace has declared has its own topics and groups, stored as " +
 			"ns%name, and NameServers respond with their routes. The declaration is a system topic without queues. Java ignores the " +
 			"namespace, so its NameServers and Brokers do not serve a declared one.",
 		"Otherwise a consumer of one namespace takes the messages of another.", nil},
-	{"namespace-owners", "client", Deliberate,
+	{"namespace-owners", "protocol", Deliberate,
 		"A topic or consumer group that did not exist at the upgrade belongs to the first undeclared namespace that uses it. Requests of " +
 			"another namespace are rejected with 16, as are those for another namespace's ns%name. Requests without a namespace pass. " +
 			"Java serves all of them.",

@@ -44,6 +44,8 @@ var notInJava = []request{
 	{protocol.UpdateVoters, "remove=2", "", "Cluster: Update", ""},
 }
 
+var notInJavaNames = []request{{protocol.GetNamespaces, "", "", "Cluster: Get", ""}}
+
 var toBroker = []request{
 	{protocol.SendMessage, "topic=T" + send, "", "Topic:T Pub", ""},
 	{protocol.SendMessage, "topic=%RETRY%G" + send, "", "Group:G Sub", ""},

@@ -116,7 +116,7 @@ func TestRequiredPermissions(t *testing.T) {
 	for _, side := range []struct {
 		*server
 		rows []request
-	}{{toStore, slices.Concat(toBroker, notInJava)}, {newNames(t), toNames}} {
+	}{{toStore, slices.Concat(toBroker, notInJava)}, {newNames(t), slices.Concat(toNames, notInJavaNames)}} {
 		covered := map[int32]bool{}
 		for _, r := range side.rows {
 			covered[r.code] = true

@@ -213,6 +213,7 @@ func (r *Registry) checkBacklog(ctx context.Context, ns, alternative string) err
 	if total == 0 {
 		return nil
 	}
-	remark := fmt.Sprintf("the clients of the namespace %s would no longer see %d unconsumed messages, such as those of the %s. ", ns, total, strings.Join(names, ", the "))
+	remark := fmt.Sprintf("the clients of the namespace %s would no longer see %d unconsumed messages, such as those of the %s. ",
+		ns, total, strings.Join(names, ", the "))
 	return protocol.Errorf(protocol.InvalidParameter, "%sWait until they are consumed, %sor leave them behind with --force", remark, alternative)
 }

@@ -69,8 +69,7 @@ func (r *Registry) check(ns string, needs []protocol.Need) (unrecorded []resourc
 		u := r.useOf(res)
 		switch {
 		case within != "" && (u == nil || r.isDeclared(within)): // before the upgrade, a client could have both kinds of namespace
-			return nil, failure.OtherNamespace.Errorf(protocol.NoPermission,
-				"the %s belongs to the namespace %s, so a client of the namespace %s cannot use it", res, within, ns)
+			return nil, rejection("the %s belongs to the namespace %s, so a client of the namespace %s cannot use it", res, within, ns)
 		case !ownable:
 		case u != nil && u.Owner != "" && u.Owner != ns:
 			return nil, r.ownedError(res, u.Owner, ns)
@@ -79,7 +78,7 @@ func (r *Registry) check(ns string, needs []protocol.Need) (unrecorded []resourc
 				unrecorded = append(unrecorded, res)
 			}
 		case u == nil && r.Qualifies(ns):
-			return nil, protocol.Errorf(protocol.NoPermission, "the %s is outside the declared namespace %s", res, ns)
+			return nil, rejection("the %s is outside the declared namespace %s", res, ns)
 		case (u == nil && r.isUpgraded()) || (u != nil && len(u.Users) < maxUsers):
 			unrecorded = append(unrecorded, res)
 		}
@@ -101,6 +100,10 @@ func (r *Registry) ownedAs(kind protocol.Resource, name string) (res resource, o
 	return resource{kind, name}, !shared && message.SafeName(name)
 }
 
+func rejection(format string, args ...any) error {
+	return failure.OtherNamespace.Errorf(protocol.NoPermission, format, args...)
+}
+
 func (r *Registry) ownedError(res resource, owner, ns string) error {
 	remedy := "To give " + ns + " its own topics and groups, run: " + r.updateCommand(ns)
 	if r.Qualifies(ns) {
@@ -109,7 +112,7 @@ func (r *Registry) ownedError(res resource, owner, ns string) error {
 		remedy = "To give it its own topics and groups, rename it and declare it with mqadmin updateNamespace: " + err.Error()
 	}
 	remark := fmt.Sprintf("the %s belongs to the namespace %s, so a client of the namespace %s cannot use it. %s", res, owner, ns, remedy)
-	return failure.OtherNamespace.Errorf(protocol.NoPermission, "%s", strings.TrimSpace(remark))
+	return rejection("%s", strings.TrimSpace(remark))
 }
 
 func (r *Registry) updateCommand(ns string) string {
@@ -184,7 +187,7 @@ func (r *Registry) recordUse(ns string, names []resource, others peerView) error
 		}
 	}
 	if len(claimed) > 0 && r.owned+len(claimed) > maxOwned {
-		return protocol.Errorf(protocol.NoPermission, "namespaces already own %d topics and groups with plain names, so the namespace %s cannot have the %s. "+
+		return rejection("namespaces already own %d topics and groups with plain names, so the namespace %s cannot have the %s. "+
 			"Declare the namespace with mqadmin updateNamespace, or release unused names with mqadmin deleteNamespace", r.owned, ns, claimed[0])
 	}
 	if len(claimed) > 0 && r.records.Dirty() && r.records.Save() != nil { // unsaved owners do not count towards maxOwned
