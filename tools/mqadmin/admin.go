@@ -62,7 +62,7 @@ func (c *command) help() string {
 func (c *command) extensionHelp() (text string) {
 	for _, o := range c.options {
 		if o.extension {
-			text += fmt.Sprintf("    --%-18s %s (rocketd only)\n", o.long, o.text)
+			text += fmt.Sprintf("    %-20s %s (rocketd only)\n", synopsis(o), o.text)
 		}
 	}
 	return text
