@@ -51,6 +51,7 @@ func (s *Server) newRelay(limiter *remoting.ConnLimiter) *relay.Server {
 	default:
 		return nil
 	}
+	cfg.Qualifies = s.Brokers.QualifiesNamespace
 	return relay.New(cfg)
 }
 

@@ -51,7 +51,7 @@ func heartbeat(ctx context.Context, r *request, _ *protocol.RPC) (*protocol.Comm
 	if err := checkSize(&body); err != nil {
 		return nil, err
 	}
-	parts, groups, err := r.server.splitHeartbeat(ctx, &body)
+	parts, groups, err := r.splitHeartbeat(ctx, &body)
 	if err != nil {
 		return nil, err
 	}
@@ -107,8 +107,8 @@ func checkSize(body *protocol.Heartbeat) error {
 // splitHeartbeat returns the part of a heartbeat for each Broker, and the Brokers of each consumer group. A Broker
 // creates a retry topic for each group that it learns of, and a client that names no Broker can consume a retry topic
 // only if it is on one Broker.
-func (s *Server) splitHeartbeat(ctx context.Context, whole *protocol.Heartbeat) (map[string]*protocol.Heartbeat, map[string][]string, error) {
-	all, err := s.allBrokers(ctx)
+func (r *request) splitHeartbeat(ctx context.Context, whole *protocol.Heartbeat) (map[string]*protocol.Heartbeat, map[string][]string, error) {
+	all, err := r.server.allBrokers(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +127,7 @@ func (s *Server) splitHeartbeat(ctx context.Context, whole *protocol.Heartbeat) 
 	for _, consumer := range whole.ConsumerDataSet {
 		brokers := all
 		if len(all) > 1 {
-			if brokers, err = s.brokersOfConsumer(ctx, &consumer); err != nil {
+			if brokers, err = r.brokersOfConsumer(ctx, &consumer); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -141,14 +141,14 @@ func (s *Server) splitHeartbeat(ctx context.Context, whole *protocol.Heartbeat) 
 }
 
 // brokersOfConsumer returns the Brokers of a consumer's topics, followed by those that have only its retry topic.
-func (s *Server) brokersOfConsumer(ctx context.Context, consumer *protocol.ConsumerData) ([]string, error) {
+func (r *request) brokersOfConsumer(ctx context.Context, consumer *protocol.ConsumerData) ([]string, error) {
 	var own, retry []string
 	for i := range consumer.SubscriptionDataSet {
 		topic := consumer.SubscriptionDataSet[i].Topic
 		if strings.HasPrefix(topic, message.LMQPrefix) { // a light queue has no route, and can be on any Broker
-			return s.allBrokers(ctx)
+			return r.server.allBrokers(ctx)
 		}
-		names, err := s.brokersOf(ctx, topic)
+		names, err := r.brokersOf(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
@@ -222,7 +222,7 @@ func checkClientConfig(ctx context.Context, r *request, _ *protocol.RPC) (*proto
 	if body.SubscriptionData == nil {
 		return r.firstSuccess(ctx, nil)
 	}
-	brokers, err := r.server.brokersOf(ctx, body.SubscriptionData.Topic)
+	brokers, err := r.brokersOf(ctx, body.SubscriptionData.Topic)
 	if err != nil {
 		return nil, err
 	}

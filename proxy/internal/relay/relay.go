@@ -62,6 +62,8 @@ type Config struct {
 	Guard   func() *auth.Guard // returns nil if access control is disabled
 	// CheckUsersLoaded returns an error if the guard has no users yet, and so rejects valid credentials.
 	CheckUsersLoaded func(guard *auth.Guard) error
+	// Qualifies reports whether a namespace is declared and has stored names of its own.
+	Qualifies func(ctx context.Context, ns string) (bool, error)
 	// CheckSend returns an error if the topic does not accept a message with these properties.
 	CheckSend func(ctx context.Context, topic, properties string) error
 

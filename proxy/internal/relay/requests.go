@@ -10,6 +10,7 @@ import (
 	"context"
 	"strings"
 
+	"rocketd/internal/clientnames"
 	"rocketd/internal/clientrelay"
 	"rocketd/internal/model/publish"
 	"rocketd/internal/model/rpc"
@@ -22,7 +23,8 @@ import (
 var noEstimate = remoting.WithMemoryEstimate(nil)
 
 func (s *Server) requests() *remoting.Mux {
-	m := remoting.NewMux(s.cfg.Log, remoting.WithCheck(s.checkAccess), clientrelay.AdaptFailures(s.cfg.Log), remoting.WithRejections(s.cfg.Rejections))
+	m := remoting.NewMux(s.cfg.Log, remoting.WithInterceptor(s.resolveNamespace), clientnames.Translator(isQualified),
+		remoting.WithCheck(s.checkAccess), clientrelay.AdaptFailures(s.cfg.Log), remoting.WithRejections(s.cfg.Rejections))
 	lane := remoting.NewLane("relay", 0, false) // limited by admit
 	inline := remoting.NewLane("relayInOrder", 0, true)
 	v2 := remoting.Keys("v2")

@@ -28,7 +28,7 @@ const (
 
 // route returns a topic's route with the Proxy's address in place of every Broker's.
 func route(ctx context.Context, r *request, h *protocol.RouteHeader) (*protocol.Command, error) {
-	registered, err := r.server.cfg.Cluster.TopicRoute(ctx, h.Topic, true)
+	registered, err := r.server.cfg.Cluster.TopicRoute(ctx, r.stored(h.Topic), true)
 	if err != nil {
 		return nil, noNameServer(err)
 	}
@@ -65,9 +65,9 @@ func (se *session) accessAddr() string {
 	return net.JoinHostPort(host, cfg.AccessPort)
 }
 
-// brokersOf returns the sorted names of the Brokers that have a topic.
-func (s *Server) brokersOf(ctx context.Context, topic string) (names []string, _ error) {
-	route, err := s.cfg.Cluster.TopicRoute(ctx, topic, false)
+// brokersOf returns the sorted names of the Brokers that have a topic of the client.
+func (r *request) brokersOf(ctx context.Context, topic string) (names []string, _ error) {
+	route, err := r.server.cfg.Cluster.TopicRoute(ctx, r.stored(topic), false)
 	if err != nil {
 		return nil, noNameServer(err)
 	}
@@ -99,7 +99,7 @@ func (r *request) brokerOfQueue(ctx context.Context, mq protocol.MessageQueue) (
 	if !strings.HasPrefix(mq.BrokerName, queuemap.PlaceholderPrefix) {
 		return r.soleBroker(ctx, mq.BrokerName, mq.Topic)
 	}
-	route, err := r.server.cfg.Cluster.TopicRoute(ctx, mq.Topic, false)
+	route, err := r.server.cfg.Cluster.TopicRoute(ctx, r.stored(mq.Topic), false)
 	if err != nil {
 		return "", noNameServer(err)
 	}
@@ -128,7 +128,7 @@ func (r *request) soleBroker(ctx context.Context, named, topic string) (string, 
 	if named != "" {
 		return named, nil
 	}
-	names, err := r.server.brokersOf(ctx, topic)
+	names, err := r.brokersOf(ctx, topic)
 	if err != nil {
 		return "", err
 	}

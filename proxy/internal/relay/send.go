@@ -34,13 +34,13 @@ func transactionOf(commitLogOffset, queueOffset int64, id string) transaction {
 }
 
 func send(ctx context.Context, r *request, h *protocol.SendHeader) (*protocol.Command, error) {
-	if err := r.server.cfg.CheckSend(ctx, h.Topic, h.Properties); err != nil {
+	if err := r.server.cfg.CheckSend(ctx, r.stored(h.Topic), h.Properties); err != nil {
 		return nil, err
 	}
 	broker := h.BrokerName
 	if broker == "" {
 		var err error
-		if broker, err = r.server.chooseBroker(ctx, h); err != nil {
+		if broker, err = r.chooseBroker(ctx, h); err != nil {
 			return nil, err
 		}
 	}
@@ -53,13 +53,13 @@ func send(ctx context.Context, r *request, h *protocol.SendHeader) (*protocol.Co
 
 // chooseBroker returns a Broker for a send that names none. The queue ID decides, so that ordered messages stay
 // together. A topic that the send auto-creates is placed on one Broker, so that such clients can also consume it.
-func (s *Server) chooseBroker(ctx context.Context, h *protocol.SendHeader) (string, error) {
+func (r *request) chooseBroker(ctx context.Context, h *protocol.SendHeader) (string, error) {
 	choice := crc32.ChecksumIEEE([]byte(h.Topic))
-	route, err := s.cfg.Cluster.TopicRoute(ctx, h.Topic, false)
+	route, err := r.server.cfg.Cluster.TopicRoute(ctx, r.stored(h.Topic), false)
 	if route != nil {
 		choice += uint32(h.QueueID)
 	} else if err == nil {
-		route, err = s.cfg.Cluster.TopicRoute(ctx, h.DefaultTopic, false)
+		route, err = r.server.cfg.Cluster.TopicRoute(ctx, r.stored(h.DefaultTopic), false)
 	}
 	if err != nil {
 		return "", noNameServer(err)

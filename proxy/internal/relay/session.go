@@ -35,13 +35,14 @@ var writeRequests = []int32{
 // session is the remoting.Peer that the local Broker sees.
 type session struct {
 	remoting.Peer
-	server   *Server
-	state    *clientrelay.Session
-	brokers  *remoting.Client
-	pins     *ttlcache.Cache[string, string] // see soleBroker
-	inFlight atomic.Int64
-	ctx      context.Context // canceled when the client disconnects
-	cancel   context.CancelFunc
+	server    *Server
+	state     *clientrelay.Session
+	brokers   *remoting.Client
+	pins      *ttlcache.Cache[string, string] // see soleBroker
+	inFlight  atomic.Int64
+	namespace atomic.Pointer[namespaceState] // of the latest request that had one
+	ctx       context.Context                // canceled when the client disconnects
+	cancel    context.CancelFunc
 
 	mu        sync.Mutex
 	heartbeat heartbeatState  // guarded by mu
@@ -51,12 +52,13 @@ type session struct {
 // request is a client's request without its credentials. It stays valid when the call is parked.
 type request struct {
 	*session
-	cmd  protocol.Command
-	user string // empty unless the client is authenticated
+	cmd       protocol.Command
+	user      string // empty unless the client is authenticated
+	qualifier string // the request's namespace, if that has stored names of its own
 }
 
 func (s *Server) requestOf(c *remoting.Call) *request {
-	return &request{session: s.sessionOf(c), cmd: clientrelay.Unsigned(c.Request()), user: c.User()}
+	return &request{session: s.sessionOf(c), cmd: clientrelay.Unsigned(c.Request()), user: c.User(), qualifier: qualifierOf(c)}
 }
 
 // call sends the request to a Broker.
