@@ -353,3 +353,14 @@ func TestADeletionMakesNoConnectedConsumerSkipMessages(t *testing.T) {
 	c.produce("", "new 0", "new 1", "new 2")
 	require.Equal(t, []string{"new 0", "new 1", "new 2"}, c.consumeFrom(2))
 }
+
+func TestAReplyReachesTheProducerOfANamespace(t *testing.T) {
+	b := newBrokerWithNamespaces(t, nil, "prod")
+	requester, responder := b.clientIn("prod"), b.clientIn("prod")
+	requester.must(protocol.HeartBeat, "", heartbeatBody("requester", "G", 0, false))
+	responder.send(protocol.SendReplyMessage, sendFields("DefaultCluster_REPLY_TOPIC", "ns=prod properties="+props("REPLY_TO_CLIENT=requester")), "reply")
+	reply := requester.callback(protocol.PushReplyMessageToClient)
+	require.Equal(t, []string{"P", "DefaultCluster_REPLY_TOPIC", "reply"}, []string{fieldText(reply, "producerGroup"), fieldText(reply, "topic"), string(reply.Body)})
+	requester.WriteFrame(&protocol.Command{Flag: protocol.FlagResponse, Opaque: reply.Opaque})
+	require.Equal(t, protocol.Success, responder.readResponse().Code)
+}
