@@ -157,7 +157,8 @@ func TestAPoppedRetryIsAcknowledgedUnderTheClientsNames(t *testing.T) {
 	require.NoError(t, err)
 	var resp *protocol.Command
 	testkit.Eventually(t, func() bool {
-		resp = c.try(protocol.PopMessage, fmt.Sprint("consumerGroup=G topic=T queueId=-1 maxMsgNums=9 invisibleTime=60000 initMode=0 bornTime=", time.Now().UnixMilli()), "")
+		const pop = "consumerGroup=G topic=T queueId=-1 maxMsgNums=9 invisibleTime=60000 initMode=0 bornTime="
+		resp = c.try(protocol.PopMessage, fmt.Sprint(pop, time.Now().UnixMilli()), "")
 		return strings.Contains(string(resp.Body), "again")
 	}, "the retry is popped")
 	ownMessages(t, resp)
@@ -276,7 +277,9 @@ func TestPermissionsReferToStoredNames(t *testing.T) {
 	require.Equal(t, protocol.NoPermission, o.signs(protocol.SendMessage, sendFields("T", "ns=prod"), "x").Code)
 	b.byRoot(protocol.AuthCreateAcl, "subject=User:T", `{"policies":[{"entries":[{"resource":"Topic:prod%*","actions":["All"],"decision":"Allow"},`+
 		`{"resource":"Group:prod%*","actions":["All"],"decision":"Allow"}]}]}`)
-	for code, request := range map[int32][2]string{protocol.SendMessage: {sendFields("T", ""), "x"}, protocol.HeartBeat: {"", heartbeatBody("own", "G", 0, false, "T")}} {
+	for code, request := range map[int32][2]string{
+		protocol.SendMessage: {sendFields("T", ""), "x"}, protocol.HeartBeat: {"", heartbeatBody("own", "G", 0, false, "T")},
+	} {
 		resp := o.signs(code, request[0]+" ns=prod", request[1])
 		require.Equal(t, protocol.Success, resp.Code, resp.Remark)
 		require.Equal(t, protocol.NoPermission, o.signs(code, request[0]+" ns=test", request[1]).Code)
@@ -360,7 +363,8 @@ func TestAReplyReachesTheProducerOfANamespace(t *testing.T) {
 	requester.must(protocol.HeartBeat, "", heartbeatBody("requester", "G", 0, false))
 	responder.send(protocol.SendReplyMessage, sendFields("DefaultCluster_REPLY_TOPIC", "ns=prod properties="+props("REPLY_TO_CLIENT=requester")), "reply")
 	reply := requester.callback(protocol.PushReplyMessageToClient)
-	require.Equal(t, []string{"P", "DefaultCluster_REPLY_TOPIC", "reply"}, []string{fieldText(reply, "producerGroup"), fieldText(reply, "topic"), string(reply.Body)})
+	require.Equal(t, []string{"P", "DefaultCluster_REPLY_TOPIC", "reply"},
+		[]string{fieldText(reply, "producerGroup"), fieldText(reply, "topic"), string(reply.Body)})
 	requester.WriteFrame(&protocol.Command{Flag: protocol.FlagResponse, Opaque: reply.Opaque})
 	require.Equal(t, protocol.Success, responder.readResponse().Code)
 }

@@ -41,7 +41,8 @@ func TestRemotingPermissionsReferToStoredNames(t *testing.T) {
 	root := dialRemoting(t, srv.BrokerAddr(), "root", "pw")
 	root.expect(protocol.Success, protocol.UpdateNamespace, "name=prod", "")
 	root.expect(protocol.Success, protocol.UpdateNamespace, "name=test", "")
-	root.expect(protocol.Success, protocol.AuthCreateAcl, "subject=User:shop", `{"policies":[{"entries":[{"resource":"Topic:prod%*","actions":["Pub"],"decision":"Allow"}]}]}`)
+	root.expect(protocol.Success, protocol.AuthCreateAcl, "subject=User:shop",
+		`{"policies":[{"entries":[{"resource":"Topic:prod%*","actions":["Pub"],"decision":"Allow"}]}]}`)
 	srv.CreateTopic("prod%invoices", 1)
 	srv.CreateTopic("test%orders", 1)
 	for _, deps := range []proxy.Deps{

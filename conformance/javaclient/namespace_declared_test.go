@@ -59,7 +59,8 @@ func (m *team) start() {
 	m.pushed = consume("failing", fields{"fail": 99}, fields{"maxReconsumeTimes": 1})
 	m.ordered = consume("ordered", fields{"orderly": true}, nil)
 	m.pop = consume("popping", fields{"fail": 1}, fields{"clientRebalance": false})
-	m.lite = m.newClient(litePullClass, m.with(fields{"consumerGroup": "lite", "pollTimeoutMillis": 200, "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"}), m.args...)
+	lite := fields{"consumerGroup": "lite", "pollTimeoutMillis": 200, "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET"}
+	m.lite = m.newClient(litePullClass, m.with(lite), m.args...)
 	m.lite.call(nil, "subscribe", "orders", "*")
 	m.lite.start()
 

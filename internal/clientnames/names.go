@@ -82,7 +82,7 @@ func each(rename rule) rule {
 	return func(n *names, list string) string {
 		all := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ';' })
 		for i, name := range all {
-			all[i] = rename(n, name)
+			all[i] = rename(n, strings.TrimSpace(name))
 		}
 		if strings.Contains(list, ";") {
 			return strings.Join(all, ";")

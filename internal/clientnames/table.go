@@ -6,6 +6,7 @@ package clientnames
 
 import (
 	"rocketd/compat/fastjson"
+	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -216,7 +217,14 @@ func topicConfigs(n *names, body *protocol.CreateTopicList) {
 	}
 }
 
-func groupConfig(n *names, cfg *protocol.GroupConfig) { cfg.GroupName = n.group(cfg.GroupName) }
+func groupConfig(n *names, cfg *protocol.GroupConfig) {
+	cfg.GroupName = n.group(cfg.GroupName)
+	for _, key := range [...]string{"+" + attribute.ConsumeTopics, "+lite.bind.topic"} {
+		if topics, ok := cfg.Attributes[key]; ok {
+			cfg.Attributes[key] = topicList(n, topics)
+		}
+	}
+}
 
 func groupConfigs(n *names, body *protocol.GroupConfigList) {
 	for _, cfg := range body.GroupConfigList {

@@ -43,7 +43,7 @@ func TestOnlyTheNamesInABodyChange(t *testing.T) {
 	requireOnlyNamesChange[protocol.LiteSubscriptionBody](t, protocol.LiteSubscriptionCtl,
 		`{"subscriptionSet":[{"action":"PARTIAL_ADD","group":"@G","topic":"@T","liteTopicSet":["a"]}]}`)
 	requireOnlyNamesChange[protocol.GroupConfigList](t, protocol.UpdateAndCreateSubscriptionGroupList,
-		`{"groupConfigList":[{"groupName":"@G","consumeEnable":false,"attributes":{"+a":"b"}}]}`)
+		`{"groupConfigList":[{"groupName":"@G","consumeEnable":false,"attributes":{"+a":"b","+consume.topics":"@T,@U","+lite.bind.topic":"@T"}}]}`)
 	requireOnlyNamesChange[protocol.CreateTopicList](t, protocol.UpdateAndCreateTopicList,
 		`{"topicConfigList":[{"topicName":"@T","readQueueNums":2,"attributes":{"+a":"b"}}]}`)
 	requireOnlyNamesChange[deletionLists](t, protocol.DeleteSubscriptionGroupList, `{"topicList":["@T"],"groupNameList":["@G"],"cleanOffset":true}`)
