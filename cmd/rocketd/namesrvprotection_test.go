@@ -62,7 +62,9 @@ func TestACLProtectsTheNameServerOfStandalone(t *testing.T) {
 			}
 			defer in.mustStart("standalone")()
 			if keys != acl1 {
-				for _, line := range []string{"resources export --wait 1m", "createUser -c DefaultCluster -u guest-account -p of-guest", "deleteTopic -c DefaultCluster -t Orders"} {
+				for _, line := range []string{
+					"resources export --wait 1m", "createUser -c DefaultCluster -u guest-account -p of-guest", "deleteTopic -c DefaultCluster -t Orders",
+				} {
 					out, code := asOps(names, line) // ops is a stored user, not a configured one
 					require.Zero(t, code, out)
 				}

@@ -27,7 +27,7 @@ func TestStoreIsInAVolumeAndPrivate(t *testing.T) {
 func TestComposePublishesOnLoopback(t *testing.T) {
 	text, err := os.ReadFile("../../docker-compose.yml")
 	require.NoError(t, err)
-	ports := regexp.MustCompile(`(?m)^ +- ([\d.:]+)`).FindAllStringSubmatch(string(text), -1)
+	ports := regexp.MustCompile(`(?m)^ +- (\d[\d.:]+)`).FindAllStringSubmatch(string(text), -1)
 	require.NotEmpty(t, ports)
 	for _, port := range ports {
 		require.Regexp(t, `^127\.0\.0\.1:\d+:\d+$`, port[1])
