@@ -51,6 +51,11 @@ clients:
 metrics:
 	UPDATE_GOLDEN=1 go -C conformance test -count=1 ./metrics
 
+# The table of docs/reference/ports.md. It needs root, for its network namespaces.
+.PHONY: ports
+ports:
+	CI=1 UPDATE_GOLDEN=1 go -C conformance test -count=1 -run '^TestPorts$$' ./networks
+
 # The tables of docs/reference/findings.md, from tools/doctor/rules.go.
 findings:
 	UPDATE_GOLDEN=1 go test -count=1 -run TestTheManualListsTheRules ./tools/doctor

@@ -125,6 +125,11 @@ var rejectionFaults = []fault{
 	{name: "a load balancer sends the PROXY protocol", want: "connections-rejected/broker-a/proxy-protocol/", level: critical, says: "proxyProtocolTrustedAddresses", inject: func(s *scene) {
 		s.keepConnecting(s.master, "PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n", nil)
 	}},
+	{name: "a public client connects through a load balancer", want: "untrusted-network/broker-a/", level: warning, says: "203.0.113.9", inject: func(s *scene) {
+		frame, err := protocol.Append([]byte("PROXY TCP4 203.0.113.9 127.0.0.1 1 2\r\n"), request(protocol.GetBrokerRuntimeInfo, "", ""))
+		require.NoError(s.t, err)
+		s.keepConnecting(s.alone(shortThresholds, "proxyProtocolTrustedAddresses=127.0.0.1").addr, string(frame), nil)
+	}},
 	{name: "a plaintext client uses a separate Proxy that requires TLS", source: "apache/rocketmq#10110", want: "connections-rejected/Proxy 127.0.0.1:", level: critical, says: "tls.server.mode=enforcing", inject: func(s *scene) {
 		s.keepCallingGRPC(s.addSeparateProxy(func(cfg *proxy.Config) { s.configure(&cfg.TLS, "tls.server.mode=enforcing") }).addr, queryRoute)
 	}},

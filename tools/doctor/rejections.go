@@ -77,6 +77,8 @@ func (s *Snapshot) levelOf(r rejection) Level {
 	switch {
 	case is(diagnostics.CauseLocked):
 		warn = true // the Broker records only a long wait
+	case is(diagnostics.CauseUntrusted):
+		warn = true
 	case is(diagnostics.CauseMalformed, diagnostics.CauseHTTP, diagnostics.CauseTLSHandshake, diagnostics.CauseTimeout):
 		warn = repeated && span >= 2*s.limits.Restart // longer than a port scan
 	case is(diagnostics.CauseFrameSize):
@@ -144,6 +146,8 @@ func (r rejection) explainOther() (cause, remedy i18n.Phrase) {
 		return i18n.T("another running master has the same brokerName"), i18n.T("Give the rejected Broker its own brokerName, or make it a slave with brokerId=1 and brokerRole=SLAVE.")
 	case diagnostics.CauseConnLimit:
 		return i18n.T("there are too many connections"), i18n.T("Raise the limit that the reason names, or find the client that leaks connections.")
+	case diagnostics.CauseUntrusted:
+		return explainUntrusted()
 	case diagnostics.CauseFrameSize:
 		return i18n.T("a request is too large"), i18n.T("Send smaller messages or batches, or raise serverMaxFrameBytes.")
 	case diagnostics.CauseGRPC:
@@ -202,6 +206,9 @@ func rejectionsFound(s *Snapshot) (found []*Finding) {
 		switch r.Kind {
 		case diagnostics.RejectedConnection:
 			f.Kind, f.detail = "connections-rejected", r.Cause+"/"+r.Subject
+			if r.Cause == diagnostics.CauseUntrusted {
+				f.Kind, f.detail = untrustedKind, r.Subject
+			}
 		case diagnostics.RejectedRegistration:
 			f.Kind, f.Subject, f.detail, f.ServerSide = "registration-rejected", cmp.Or(r.Subject, f.Subject), r.Cause, true
 		case diagnostics.RejectedQuery, diagnostics.RejectedRequest:

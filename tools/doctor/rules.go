@@ -49,6 +49,7 @@ var criticalRules = []rule{
 // warningRules have findings that are never critical.
 var warningRules = []rule{
 	newRule("nameserver-down", "One NameServer is unresponsive", "Start it", nameServers(nameServerDown)),
+	newRule(untrustedKind, "A client is outside the trusted networks", "Set [`trustedNetworks`](../networking.md#trusted-networks)", rejectionsFound),
 	newRule("controller-no-leader", "The controllers have no leader", "Start a majority", controllers(controllerLeaderless)),
 	newRule("controller-down", "One controller is unresponsive", "Start it", controllersDown),
 	newRule("controller-recovering", "The controller lacks a SyncStateSet", "Run `electMaster`", replicaGroups(groupRecovering)),
