@@ -128,10 +128,11 @@ func httpGet(path string) probe {
 	}
 }
 
-// The first requests of a slave with an empty store, and of a Raft voter (an empty pre-vote, which changes nothing).
+// The first requests of a slave with an empty store, and the status queries of Raft voters.
 const (
-	offsetReport = "\x00\x00\x00\x00\x00\x00\x00\x00"
-	preVote      = "\x04\x80"
+	offsetReport     = "\x00\x00\x00\x00\x00\x00\x00\x00"
+	voterStatus      = "rocketd election 1 status\n"
+	controllerStatus = "rocketd controller 1 \"g\" status\n"
 )
 
 // peerRequest connects as a slave or voter. service is the first byte on a port that several services share.
