@@ -8,7 +8,6 @@ package networks
 import (
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,7 +31,7 @@ const (
 	privateServer, privateClient = "10.9.0.1", "10.9.0.9"
 	publicServer, publicClient   = "203.0.113.1", "203.0.113.9"
 
-	topic = "TBW102"
+	topic = "orders"
 )
 
 // Whom a port serves.
@@ -59,6 +58,8 @@ var (
 
 	routeQuery  = remotingRequest(protocol.GetRouteInfoByTopic, "topic="+topic, "")
 	runtimeInfo = remotingRequest(protocol.GetBrokerRuntimeInfo, "", "")
+	createTopic = remotingRequest(protocol.UpdateAndCreateTopic,
+		"topic="+topic+" defaultTopic=TBW102 readQueueNums=1 writeQueueNums=1 perm=6 topicFilterType=SINGLE_TAG order=false", "")
 	topicOffset = remotingRequest(protocol.GetMaxOffset, "topic="+topic+" queueId=0 bname=a", "")
 )
 
@@ -126,9 +127,8 @@ func newPair(t *testing.T) *world {
 	return w
 }
 
-// start runs a server with a home directory of its own, and returns the file with its output. It waits for the boot line,
-// or for a port if the server lacks a quorum.
-func (w *world) start(common map[string]string, command, keys string, port int) (out string) {
+// start runs a server with a home directory of its own, and returns the file with its output.
+func (w *world) start(common map[string]string, command, keys string) (out string) {
 	w.t.Helper()
 	in := w.Installation
 	in.Home, in.Env = w.t.TempDir(), slices.Clone(in.Env)
@@ -142,16 +142,7 @@ func (w *world) start(common map[string]string, command, keys string, port int) 
 	}
 	args := strings.Fields(command)
 	cmd, out := w.At("servers", in.Command(args[0], args[1:]...)), filepath.Join(in.Home, args[0]+".out")
-	var p *target.Process
-	var err error
-	if port == 0 {
-		p, err = target.Spawn(cmd, out)
-	} else {
-		p, err = target.SpawnUntil(cmd, out, func() bool {
-			conn, err := net.Dial("tcp", fmt.Sprint(privateServer, ":", port))
-			return err == nil && conn.Close() == nil
-		})
-	}
+	p, err := target.Spawn(cmd, out)
 	require.NoError(w.t, err)
 	w.t.Cleanup(func() { _ = p.Kill() }) // a server that has exited has failed its probes
 	return out
@@ -160,13 +151,13 @@ func (w *world) start(common map[string]string, command, keys string, port int) 
 func (w *world) startAll(common map[string]string) {
 	const broker = "namesrvAddr=127.0.0.1:9876 brokerIP1=127.0.0.1 mappedFileSizeCommitLog=8388608 "
 	const voters = "electionVoters=1@127.0.0.1:10913;2@127.0.0.1:10914;0@127.0.0.1:10915 "
-	w.start(common, "mqnamesrv", voters, 0)
-	w.start(common, "mqbroker --enable-proxy", broker+"brokerName=a metricsExporterType=PROM metricsPromExporterHost=0.0.0.0", 0)
-	w.start(common, "mqproxy", "namesrvAddr=127.0.0.1:9876 grpcServerPort=18081 remotingListenPort=18080", 0)
-	w.start(common, "mqcontroller", "controllerDLegerGroup=g controllerDLegerPeers=n0-127.0.0.1:9878 controllerDLegerSelfId=n0", 0)
-	w.start(common, "mqbroker", broker+voters+"brokerName=b brokerClusterName=B brokerId=1 brokerRole=SLAVE listenPort=20911", 10913)
+	w.start(common, "mqnamesrv", voters)
+	w.start(common, "mqbroker --enable-proxy", broker+"brokerName=a metricsExporterType=PROM metricsPromExporterHost=0.0.0.0")
+	w.start(common, "mqproxy", "namesrvAddr=127.0.0.1:9876 grpcServerPort=18081 remotingListenPort=18080")
+	w.start(common, "mqcontroller", "controllerDLegerGroup=g controllerDLegerPeers=n0-127.0.0.1:9878 controllerDLegerSelfId=n0")
+	w.start(common, "mqbroker", broker+voters+"brokerName=b brokerClusterName=B brokerId=1 brokerRole=SLAVE listenPort=20911")
 	w.start(common, "mqbroker", broker+"brokerName=c brokerClusterName=C listenPort=30911 enableDLegerCommitLog=true dLegerGroup=c dLegerSelfId=n0 "+
-		"dLegerPeers=n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913", 40911)
+		"dLegerPeers=n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913")
 }
 
 // awaitServed waits until the port serves a private client that has the protection's credentials, so that no later
@@ -174,7 +165,7 @@ func (w *world) startAll(common map[string]string) {
 func (p port) awaitServed(t *testing.T, with protection) {
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		assert.NoError(c, p.probe(testkit.Context(t), p.at(privateServer), with.client), p.name)
-	}, target.WaitTimeout, silence/20)
+	}, 15*silence, silence/20)
 }
 
 // try reports whom the port at host serves, given the result of an anonymous probe.
@@ -196,6 +187,7 @@ func TestPorts(t *testing.T) {
 		header += fmt.Sprintf(" %s, private | %[1]s, public |", with.name)
 		t.Run(with.name, func(t *testing.T) {
 			(&world{pair.Installation, pair.Namespaces, t}).startAll(with.keys)
+			port{name: "creating the topic", number: 10911, probe: createTopic}.awaitServed(t, with)
 			for _, p := range ports {
 				p.awaitServed(t, with)
 			}

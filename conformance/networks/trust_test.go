@@ -27,7 +27,7 @@ func read(t *testing.T, path string) string {
 
 func TestOperatorLearnsOfARejectedClient(t *testing.T) {
 	w := newPair(t)
-	out := w.start(nil, "standalone", standalone, 8081)
+	out := w.start(nil, "standalone", standalone)
 	testkit.Eventually(t, func() bool { return strings.Contains(read(t, out), "The Broker has the public address "+publicServer) }, "the start names the address")
 
 	seen, _ := w.Command("mqadmin", "clusterList", "-n", publicServer+":9876").CombinedOutput()
@@ -55,8 +55,8 @@ func TestKeyAndAuthenticationDecideWhoIsServed(t *testing.T) {
 		{"a dry run", "authenticationDryRun=true", acl, true, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			(&world{pair.Installation, pair.Namespaces, t}).start(c.with.keys, "standalone", standalone+" "+c.keys, 8081)
-			for _, p := range []port{{number: 9876, probe: routeQuery}, {number: 10911, probe: runtimeInfo}, {number: 8081, probe: grpcRoute}} {
+			(&world{pair.Installation, pair.Namespaces, t}).start(c.with.keys, "standalone", standalone+" "+c.keys)
+			for _, p := range []port{{number: 10911, probe: createTopic}, {number: 9876, probe: routeQuery}, {number: 8081, probe: grpcRoute}} {
 				for host, served := range map[string]bool{privateServer: c.private, publicServer: c.public} {
 					testkit.Eventually(t, func() bool {
 						err := p.probe(testkit.Context(t), p.at(host), c.with.client)
@@ -70,7 +70,7 @@ func TestKeyAndAuthenticationDecideWhoIsServed(t *testing.T) {
 
 func TestMigrateCheckBlocksOnConnectedPublicClients(t *testing.T) {
 	w := newPair(t)
-	home := filepath.Dir(w.start(nil, "mqbroker", standalone+" trustedNetworks=all", 0))
+	home := filepath.Dir(w.start(nil, "mqbroker", standalone+" trustedNetworks=all"))
 	check := func(trusted string) (string, error) {
 		cmd := exec.Command(filepath.Join(w.Root, "build", "rocketd"), "migrate", "check")
 		cmd.Env = append(os.Environ(), "HOME="+home, "ROCKETD_MAPPED_FILE_SIZE_COMMIT_LOG=8388608", "ROCKETD_TRUSTED_NETWORKS="+trusted)
