@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"rocketd/conformance/target"
 	"rocketd/internal/testing/testkit"
 )
 
@@ -87,4 +88,11 @@ func TestMigrateCheckBlocksOnConnectedPublicClients(t *testing.T) {
 	require.Regexp(t, `would reject:?\s+\S* ?`+publicClient+": not in a trusted network", out)
 	out, err = check(publicClient)
 	require.NoError(t, err, out)
+}
+
+func TestJavaProducerReportsARejectionAsAMissingRoute(t *testing.T) {
+	w := newPair(t)
+	w.start(nil, "standalone", standalone)
+	public := client{namespace: target.Here, names: publicServer + ":9876"}
+	public.example(w, "java", "simple.Producer", "No route info of this topic")
 }
