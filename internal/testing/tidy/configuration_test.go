@@ -85,7 +85,7 @@ var (
 	// rocketdOnlyProxyKeys are the keys of rmq-proxy.json that Java's ProxyConfig and AuthConfig do not have.
 	rocketdOnlyProxyKeys = strings.Fields(`authenticationDryRun authorizationDryRun innerClientAuthenticationAlternateCredentials
 		grpcMaxUnreadBytes grpcServerKeepAliveTimeMillis serverMaxConnections serverMaxConnectionsPerAddress proxyProtocolTrustedAddresses
-		metricsCredentials httpsOnly metricsOtelCardinalityLimit`)
+		metricsCredentials httpsOnly metricsOtelCardinalityLimit trustedNetworks`)
 )
 
 // keyPart is a top-level section of docs/configuration.md.
