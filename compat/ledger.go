@@ -32,5 +32,5 @@ type Entry struct {
 
 // Ledger lists the known differences from Apache RocketMQ. The rules in tools/migrate decide which of them
 // `rocketd migrate check` prints.
-var Ledger = slices.Concat(unsupportedLedger, clientLedger, namespaceLedger, grpcLedger, liteLedger, storeLedger, replicationLedger, accessLedger, networksLedger,
-	controllerLedger, dledgerLedger, configLedger, adminLedger, java4Ledger)
+var Ledger = slices.Concat(unsupportedLedger, clientLedger, namespaceLedger, grpcLedger, liteLedger, storeLedger, replicationLedger, accessLedger,
+	networksLedger, controllerLedger, dledgerLedger, configLedger, adminLedger, java4Ledger)
