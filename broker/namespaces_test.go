@@ -12,7 +12,9 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
+	"rocketd/internal/testing/testkit"
 	"rocketd/protocol"
+	"rocketd/remoting/remotingtest"
 )
 
 // tenantBroker is a running Broker with one connection.
@@ -209,4 +211,22 @@ func TestAMasterRestoresLostOwnersFromItsSlave(t *testing.T) {
 	require.NoError(t, b.namespaces.Restore([]byte(`{"namespaceTable":{"@upgrade":{"time":1},"old":{"topic":{"owner":"prod"}}}}`)))
 	b.sendAs(protocol.NoPermission, "test", "old")
 	b.sendAs(protocol.NoPermission, "prod", "newer")
+}
+
+func TestTheMastersOfAClusterAgreeOnOwnersAndDeclarations(t *testing.T) {
+	withDrainCluster(t, func(t *testing.T, c *drainCluster) {
+		send := func(b *liveBroker, ns string) int32 {
+			resp, err := b.Handle(t.Context(), c.peer, remotingtest.Request(protocol.SendMessage, sendFields("orders", "ns="+ns), "x"))
+			require.NoError(t, err)
+			return resp.Code
+		}
+		require.Equal(t, protocol.Success, send(c.a, "prod"))
+		require.Equal(t, protocol.NoPermission, send(c.b, "test"), "a producer retries a rejected send on another master")
+
+		c.must(protocol.UpdateNamespace, "name=test", "")
+		added := c.start("broker-c", "10.0.0.7", vfs.NewMem())
+		testkit.Eventually(t, func() bool { return added.namespaces.Qualifies("test") }, "the added master has the declaration")
+		require.Equal(t, protocol.Success, send(added, "test"))
+		require.Len(t, added.records("test%orders"), 1)
+	})
 }
