@@ -162,7 +162,8 @@ func (b *Broker) createInitialUsers() error {
 	users, err := cfg.initialUsers()
 	err = errors.Join(err, b.auth.CreateMissing(users, cfg.alternateCredentials().SecretKey))
 	if cfg.AuthenticationEnabled && cfg.InnerClientCredentials == "" && b.replication.MayFollowMaster() {
-		b.log.Warn().Msg("innerClientAuthenticationCredentials is not set: this Broker cannot replicate topics, groups, offsets and users from a master that requires authentication")
+		b.log.Warn().Msg("innerClientAuthenticationCredentials is not set: this Broker " +
+			"cannot replicate from a master that requires authentication")
 	}
 	return err
 }

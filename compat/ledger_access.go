@@ -38,6 +38,14 @@ var accessLedger = []Entry{
 			"denying Sub blocks key queries and commits (docs/acl.md#users-and-policies). Source addresses are compared by value. All of a " +
 			"request's policy entries for one resource apply; Apache RocketMQ may keep only the last.",
 		"A policy that denies consuming must not keep producers from starting.", nil},
+	{"access-namespaces", "access", Deliberate,
+		"A policy entry on a Namespace applies to the namespace's topics, groups, retries and dead letters " +
+			"(docs/reference/acl.md#namespace-policies). Apache RocketMQ stores such an entry, but never evaluates it.",
+		"A Deny that is accepted must deny.", nil},
+	{"access-administration", "access", Deliberate,
+		"With authenticationEnabled but without authorizationEnabled, a request that creates, changes or deletes something still needs " +
+			"a policy or a Super user. Apache RocketMQ serves it for every user. authorizationDryRun=true does the same.",
+		"An application's credentials must not be enough to delete topics or to set the retention to 0.", nil},
 	{"access-typos", "access", Deliberate,
 		"A user or policy change is rejected for an unknown status, action, policy type or (in an update) user type, a * inside a prefix or " +
 			"denied name, or the deletion of an untyped resource. Apache RocketMQ ignores the word, truncates the prefix, or deletes all the " +

@@ -176,6 +176,14 @@ var rules = []rule{
 		action:  "start with authorizationDryRun=true, and grant the permissions that auth_audit.log reports as missing.",
 	},
 	{
+		id: "access-administration",
+		applies: func(b *Broker) bool {
+			return b.Config.AuthenticationEnabled && !b.Config.AuthorizationEnabled && !b.Config.AuthorizationDryRun
+		},
+		effect: "Users need a permission to create, change or delete topics, groups, users and settings, although authorization is off.",
+		action: "make the users of your admin tools Super users, or grant them these permissions.",
+	},
+	{
 		id: "access-passwords",
 		applies: func(b *Broker) bool {
 			return b.Config.AuthenticationEnabled || b.changes("authenticationMetadataProvider")
