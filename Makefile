@@ -106,6 +106,11 @@ backlog:
 rollouts:
 	go -C conformance test -count=1 -v -timeout 20m -run '^TestRolloutsSkipNothing$$' ./clients -clients.only '$(CLIENTS)' -clients.scenarios '$(SCENARIOS)'
 
+# Two teams use the same names in their namespaces, with Spring, Go and Python. CLIENTS can also select grpc-java52 and grpc-node.
+.PHONY: namespaces
+namespaces:
+	go -C conformance test -count=1 -v -run '^TestTeams|^TestASecondTeam' ./clients -clients.only '$(CLIENTS)'
+
 # Runs the cluster simulator with fresh seeds on all cores (docs/testing/simulation.md). SIMFLAGS adds flags.
 SIMTIME ?= 5m
 .PHONY: sim

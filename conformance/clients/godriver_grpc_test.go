@@ -26,7 +26,7 @@ const awaitDuration = 10 * time.Second
 
 func grpcConfig(command fields) *mq.Config {
 	keys := &credentials.SessionCredentials{AccessKey: command["user"], AccessSecret: command["password"]}
-	return &mq.Config{Endpoint: command["address"], ConsumerGroup: command["group"], Credentials: keys}
+	return &mq.Config{Endpoint: command["address"], NameSpace: command["namespace"], ConsumerGroup: command["group"], Credentials: keys}
 }
 
 func (g *goGRPC) startProducer(command fields) error {

@@ -14,6 +14,7 @@
 // kind is push, ordered, broadcast, simple or lite. mode is sync, async, oneway, batch, ordered, transaction, recall or
 // request. color is a user property, due is in Unix seconds, and durations are in milliseconds. replier names the producer
 // that replies to each message with the body in reply. With latest, a Java or Go remoting consumer keeps its default start offset.
+// The drivers for Spring, and the gRPC drivers other than Rust's, also accept a namespace.
 //
 // A driver decides nothing. It forwards the library's callbacks to the test, on standard output:
 //

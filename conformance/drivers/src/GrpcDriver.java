@@ -26,6 +26,9 @@ public class GrpcDriver extends Driver {
     static ClientConfiguration configuration(Map<String, String> command) {
         var builder = ClientConfiguration.newBuilder().setEndpoints(command.get("address")).enableSsl(command.containsKey("tls"))
             .setRequestTimeout(Duration.ofMillis(number(command, "timeout")));
+        if (command.containsKey("namespace")) {
+            builder.setNamespace(command.get("namespace"));
+        }
         if (command.containsKey("user")) {
             builder.setCredentialProvider(new StaticSessionCredentialsProvider(command.get("user"), command.get("password")));
         }

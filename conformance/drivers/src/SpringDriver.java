@@ -26,7 +26,8 @@ public class SpringDriver extends Driver {
         new SpringDriver().serve();
     }
 
-    @RocketMQMessageListener(topic = "${driver.topic}", consumerGroup = "${driver.group}", selectorExpression = "${driver.tags}")
+    @RocketMQMessageListener(topic = "${driver.topic}", consumerGroup = "${driver.group}", selectorExpression = "${driver.tags}",
+        namespaceV2 = "${driver.namespace:}")
     public static class Listener implements RocketMQListener<MessageExt> {
         @Value("${driver.name}")
         String name;
@@ -44,6 +45,9 @@ public class SpringDriver extends Driver {
         var properties = new HashMap<>(own);
         command.forEach((name, value) -> properties.put("driver." + name, value));
         properties.put("rocketmq.name-server", command.get("address"));
+        if (command.containsKey("namespace")) {
+            properties.put("rocketmq.producer.namespaceV2", command.get("namespace"));
+        }
         return new SpringApplicationBuilder(RocketMQAutoConfiguration.class).sources(beans).properties(properties).bannerMode(Banner.Mode.OFF).run();
     }
 

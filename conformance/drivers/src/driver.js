@@ -27,7 +27,7 @@ function callback(verb, command, fields) {
 function options(command) {
   return {
     endpoints: command.address.split(';')[0], // the client accepts only one
-    namespace: '',
+    namespace: command.namespace ?? '',
     requestTimeout: Number(command.timeout),
     sslEnabled: 'tls' in command,
     sessionCredentials: command.user && { accessKey: command.user, accessSecret: command.password },

@@ -18,7 +18,7 @@ consumers = {}
 
 def configuration(command):
     credentials = Credentials(command.get("user"), command.get("password"))
-    return ClientConfiguration(command["address"], credentials, request_timeout=int(command["timeout"]) // 1000)
+    return ClientConfiguration(command["address"], credentials, command.get("namespace", ""), request_timeout=int(command["timeout"]) // 1000)
 
 
 class Checker(TransactionChecker):
