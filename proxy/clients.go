@@ -150,6 +150,7 @@ type client struct {
 	heartbeat     []byte              // body of the HEART_BEAT sent to Brokers; nil if there is none yet
 	topics        []string            // the topics that the client uses
 	scope         scope               // of the names in settings, inferred, heartbeat and topics
+	rejection     error               // why the Brokers have rejected the last settings in a namespace; see noteRejection
 	out           *outbox             // queues commands for the newest Telemetry stream
 	lastCall      time.Time           // time of the last call
 	session       session

@@ -189,10 +189,17 @@ func (s *Server) isForeign(ctx context.Context, sc scope, topic string) bool {
 // report a failure to the application, whereas a push consumer would only log that of a receive call.
 func (s *Server) checkTopicOwner(ctx context.Context, topic string, route []Place) error {
 	who := callerOf(ctx)
-	if !who.scope.sharesNames() || !s.isForeign(ctx, who.scope, topic) {
+	if !who.scope.sharesNames() {
 		return nil
 	}
-	c, own := s.client(ctx), withCallerCopy(ctx)
+	c := s.client(ctx)
+	c.mu.Lock()
+	rejection := c.rejection
+	c.mu.Unlock()
+	if rejection != nil || !s.isForeign(ctx, who.scope, topic) {
+		return rejection
+	}
+	own := withCallerCopy(ctx)
 	callerOf(own).whitelisted = true // a producer has no permission for this request
 	for _, p := range route {
 		_, err := rpc.Check(request(own, c, p.Broker, protocol.GetMinOffset, &protocol.GetMinOffsetHeader{Topic: topic}, nil))
@@ -201,6 +208,23 @@ func (s *Server) checkTopicOwner(ctx context.Context, topic string, route []Plac
 		}
 	}
 	return nil
+}
+
+// noteRejection takes the result of the heartbeat for new settings, and returns the error for the Telemetry stream. The Java
+// client drops that error and repeats its route query, so checkTopicOwner reports another namespace's consumer group there.
+// The Node.js client would never finish its start, so only its receive calls fail.
+func (c *client) noteRejection(ctx context.Context, err error) error {
+	who := callerOf(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch c.rejection = nil; {
+	case !who.scope.sharesNames() || !rpc.Rejected(err, protocol.NoPermission):
+	case who.sdk() == protocol.LangNodeJS:
+		return nil
+	case c.settings == nil: // a running client needs the routes of its other topics
+		c.rejection = err
+	}
+	return err
 }
 
 // withoutForeignTopics removes other namespaces' topics from a producer's heartbeat. Its groups are named after its topics,

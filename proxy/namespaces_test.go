@@ -280,6 +280,20 @@ func TestASecondUndeclaredNamespaceIsRejected(t *testing.T) {
 		requireRejected(acked.Entries[0].Status)
 		require.Equal(t, 1, b.InFlight("billing"))
 		prod.acknowledge("orders", "billing", m)
+
+		a.CreateTopic("events", 1)
+		settings, err := test.Telemetry(test.ctx())
+		require.NoError(t, err)
+		require.NoError(t, settings.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: &v2.Settings{
+			ClientType: new(v2.ClientType_PUSH_CONSUMER), PubSub: &v2.Settings_Subscription{Subscription: &v2.Subscription{
+				Group: resource("billing"), Subscriptions: []*v2.SubscriptionEntry{{Topic: resource("events")}},
+			}},
+		}}}))
+		_, err = settings.Recv()
+		require.ErrorContains(t, err, "the consumer group billing belongs to the namespace prod")
+		route, err = test.QueryRoute(test.ctx(), &v2.QueryRouteRequest{Topic: resource("events")})
+		require.NoError(t, err)
+		requireRejected(route.Status)
 	})
 }
 
@@ -291,16 +305,36 @@ func TestRunningClientsFollowADeclaration(t *testing.T) {
 		stream := consumer.sendSettings(consumer.ctx(), "orders", "billing")
 		producer.send("orders", "before")
 		declare(t, srv, "prod")
+		producer.send("orders", "before mqproxy has noticed")
+		early := in(srv, "prod")
+		early.acknowledge("orders", "audit", early.take("orders", "audit")[0])
+		require.Zero(t, srv.InFlight("prod%audit"))
 		time.Sleep(2 * time.Second)
 		producer.send("orders", "after")
 		require.Len(t, srv.Messages("orders"), 1)
-		require.Len(t, srv.Messages("prod%orders"), 1)
+		require.Len(t, srv.Messages("prod%orders"), 2)
 
-		require.Len(t, consumer.receive("orders", "billing"), 1)
+		require.Len(t, consumer.receive("orders", "billing"), 2)
 		settings, err := stream.Recv()
 		requireOK(t, settings, err)
 		requireNamed(t, "prod", "billing", settings.GetSettings().GetSubscription().GetGroup())
 		require.Equal(t, []int{0, 1}, []int{srv.Clients("billing"), srv.Clients("prod%billing")})
+	})
+}
+
+func TestProxyAsksABrokerWithoutNamespacesOnlyOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		for range 2 {
+			srv.Inject(rmqtest.Fault{On: rmqtest.Request(protocol.GetNamespaces), Times: 1, Refuse: int(protocol.RequestCodeNotSupported)})
+		}
+		r := namespaced{"prod", true}.dial(t, serveCluster(t, srv), "c")
+		for range 3 {
+			r.send("orders", "m")
+			time.Sleep(2 * time.Second)
+		}
+		dialRemoting(t, srv.BrokerAddr(), "root", "pw").expect(protocol.RequestCodeNotSupported, protocol.GetNamespaces, "", "") // the second fault
 	})
 }
 

@@ -37,7 +37,7 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 	}
 	if running {
 		// An outage must not end the stream, which some clients reopen late or never. The next heartbeat registers the client.
-		err := s.sendHeartbeat(ctx, c, topics, beat)
+		err := c.noteRejection(ctx, s.sendHeartbeat(ctx, c, topics, beat))
 		if err != nil && (!isOutage(err) || rpc.Rejected(err, protocol.InvalidParameter)) {
 			return err
 		}
