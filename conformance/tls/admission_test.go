@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -114,7 +115,10 @@ func TestJavaSlaveReplicatesFromAMasterWithACL(t *testing.T) {
 	target.Require(t, target.Java)
 	c := target.New(t, target.Binary, target.Options{Broker: withACL(nil)})
 	mustCall(t, from(1), internal, c.Broker.Addr, send("secret"))
-	addSlave(t, c, target.Java, keys{"innerClientAuthenticationCredentials": account})
+	addSlave(t, c, target.Java, keys{
+		"innerClientAuthenticationCredentials": account,
+		"authenticationMetadataProvider":       "org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider",
+	})
 	for _, event := range []string{"its own start", "the master's restart"} {
 		began := time.Now()
 		awaitSlaveInSync(t, c.Broker)
@@ -147,11 +151,18 @@ func mutual(ca *testkit.CA) keys {
 	return all
 }
 
+// protect restarts both servers with more keys. The client with which target.New awaits them has no certificate.
+func protect(t *testing.T, c *target.Cluster, names, broker keys) {
+	restart(t, c.Names, filepath.Join(c.Home, "namesrv.conf"), names)
+	restart(t, c.Broker, filepath.Join(c.Home, "broker.conf"), broker)
+}
+
 func TestRequiredCertificatesCloseAllPorts(t *testing.T) {
 	t.Parallel()
 	ca := testkit.NewCA(t, "authority")
 	both, known := mutual(ca), clientOf(t, ca)
-	c := start(t, both)
+	c := start(t, nil)
+	protect(t, c, both, both)
 	for _, addr := range remotingPorts(c) {
 		require.False(t, responds(t, nil, addr), addr)
 		require.False(t, responds(t, trusting(), addr), addr)
@@ -185,7 +196,8 @@ func TestACLReplacesTheCertificateOnlyForGRPC(t *testing.T) {
 	port, err := target.FreePort()
 	require.NoError(t, err)
 	both, known := mutual(ca), clientOf(t, ca)
-	c := target.New(t, target.Binary, target.Options{Broker: withACL(both), Names: both, Proxy: map[string]any{"remotingListenPort": port}})
+	c := target.New(t, target.Binary, target.Options{Proxy: map[string]any{"remotingListenPort": port}})
+	protect(t, c, both, withACL(both))
 	require.True(t, speaksHTTP2(c.GRPC(), trusting()))
 	nc, err := tls.Dial("tcp", c.GRPC(), trusting())
 	require.NoError(t, err)

@@ -187,6 +187,7 @@ func TestS15ClientsNeedACertificateFromTheCA(t *testing.T) {
 	ours, other := testkit.NewCA(t, "authority"), testkit.NewCA(t, "authority")
 	c := start(t, certified(ours, keys{
 		"tls.server.need.client.auth": "require", "tls.server.authClient": "true", "tls.server.trustCertPath": ours.Path("authority.pem"),
+		"tls.server.mode": "permissive", // the servers have no client certificate
 	}))
 	known, foreign := clientOf(t, ours), clientOf(t, other)
 	requireOnly := func(served *tls.Config) {
