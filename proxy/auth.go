@@ -76,7 +76,7 @@ func (s *Server) checkAccess(ctx context.Context, req any) error {
 	}
 	if err == nil && guard.Authorize && !guard.Unasked.Has(name) {
 		if needs := needsOf(req); len(needs) > 0 {
-			err = guard.CheckPermission(who.user, who.conn.Remote, needs...)
+			err = guard.CheckPermissionIn(who.scope.namespace, who.user, who.conn.Remote, needs...)
 		}
 	}
 	if err == nil {

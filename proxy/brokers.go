@@ -20,6 +20,7 @@ import (
 	"rocketd/internal/base/certs"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/proxy/internal/backend"
 	"rocketd/remoting"
@@ -111,7 +112,11 @@ func (cl *Cluster) guard() *auth.Guard {
 }
 
 func (cl *Cluster) Handle(ctx context.Context, broker string, peer remoting.Peer, req *protocol.Command) (*protocol.Command, error) {
-	return cl.backend.Handle(ctx, broker, peer, req)
+	resp, err := cl.backend.Handle(ctx, broker, peer, req)
+	if resp != nil && resp.Code == protocol.IllegalOperation && scopeIn(ctx).qualified { // see namespace.TranslatedField
+		cl.backend.ExpireNamespaces()
+	}
+	return resp, err
 }
 
 func (cl *Cluster) PeerClosed(peer remoting.Peer) { cl.backend.PeerClosed(peer) }
@@ -225,6 +230,8 @@ func request[T any](ctx context.Context, c *client, broker string, code int32, h
 	}
 	if who.scope.sharesNames() {
 		req.SetField("ns", who.scope.namespace)
+	} else if who.scope.qualified && code == protocol.SendMessage {
+		req.SetField(namespace.TranslatedField, who.scope.namespace)
 	}
 	resp, err := c.server.Brokers.Handle(c.server.brokerContext(ctx), broker, c, req)
 	if err == nil && resp != nil && !diagnostics.IsNormal(req, resp.Code, failure.OfResponse(resp)) {

@@ -322,6 +322,23 @@ func TestRunningClientsFollowADeclaration(t *testing.T) {
 	})
 }
 
+func TestASendAfterADeletionGetsThePlainName(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		declare(t, srv, "prod")
+		r := namespaced{"prod", true}.dial(t, serveCluster(t, srv), "c")
+		r.send("orders", "before")
+		callBroker(t, srv, protocol.NewRequest(protocol.DeleteNamespace, &protocol.DeleteNamespaceHeader{Name: "prod", Force: true}), nil)
+		stale, err := r.SendMessage(r.ctx(), oneMessage("orders", "after"))
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_INTERNAL_SERVER_ERROR, stale.Status.Code)
+		r.send("orders", "after")
+		require.Len(t, srv.Messages("prod%orders"), 1)
+		require.Len(t, srv.Messages("orders"), 1)
+	})
+}
+
 func TestProxyAsksABrokerWithoutNamespacesOnlyOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		srv := startServers(t)

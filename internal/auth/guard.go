@@ -261,11 +261,16 @@ func denyNeed(remark, reason string, who *account, need protocol.Need) error {
 
 // CheckPermission authorizes user, connected from the given host:port, and returns an error if a permission is missing.
 func (g *Guard) CheckPermission(user, from string, needs ...protocol.Need) error {
+	return g.CheckPermissionIn("", user, from, needs...)
+}
+
+// CheckPermissionIn is CheckPermission for a request that names the namespace ns.
+func (g *Guard) CheckPermissionIn(ns, user, from string, needs ...protocol.Need) error {
 	who, err := g.preAuthenticated(user)
 	if err != nil {
 		return err
 	}
-	return g.authorize(caller{who: who, from: from}, g.enforced(needs), false)
+	return g.authorize(caller{who: who, from: from, namespace: ns}, g.enforced(needs), false)
 }
 
 // MayDecide reports whether a producer may commit or roll back transactions of a topic, and therefore may receive

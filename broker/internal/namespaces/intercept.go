@@ -31,7 +31,7 @@ const (
 func (r *Registry) Intercept(ctx context.Context, c *remoting.Call) error {
 	ns, _ := c.Request().Field("ns")
 	if ns == "" {
-		return nil
+		return r.checkTranslation(c.Request())
 	}
 	if len(ns) > maxNamespaceBytes {
 		return protocol.Errorf(protocol.InvalidParameter, "the namespace has %d bytes, at most %d are allowed", len(ns), maxNamespaceBytes)
@@ -53,6 +53,18 @@ func (r *Registry) Intercept(ctx context.Context, c *remoting.Call) error {
 	}
 	_, err = r.check(ns, needs)
 	return err
+}
+
+// checkTranslation rejects a send of a Proxy that has not noticed yet that a namespace has lost its own names. No client would
+// consume the message.
+func (r *Registry) checkTranslation(req *protocol.Command) error {
+	if req.Code != protocol.SendMessage {
+		return nil
+	}
+	if ns, _ := req.Field(namespace.TranslatedField); ns != "" && !r.Qualifies(ns) && r.wasJustRemoved(markerName(ns, false)) {
+		return protocol.Errorf(protocol.IllegalOperation, "the namespace %s has just returned to plain names: retry", ns)
+	}
+	return nil
 }
 
 // check returns the names for which this is the first use by ns, or a rejection.

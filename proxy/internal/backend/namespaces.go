@@ -85,6 +85,9 @@ func (cl *Cluster) Namespaces(ctx context.Context) (*Namespaces, error) {
 	return cl.namespaces.loads.get(ctx, "", cl.fetchNamespaces)
 }
 
+// ExpireNamespaces makes the next call of Namespaces query the masters.
+func (cl *Cluster) ExpireNamespaces() { cl.namespaces.loads.invalidate("") }
+
 // OwnerOf is Namespaces.OwnerOf for the last copy, however old. It never waits.
 func (cl *Cluster) OwnerOf(kind protocol.Resource, name string) (ns string, adopted bool) {
 	if latest := cl.namespaces.latest.Load(); latest != nil {
