@@ -9,6 +9,7 @@ import (
 	"net/netip"
 
 	"rocketd/internal/auth"
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 )
 
@@ -39,14 +40,8 @@ func (b *Broker) HostFor(client netip.Addr) string {
 // Guard returns the guard that authenticates and authorizes clients, or nil if access control is disabled.
 func (b *Broker) Guard() *auth.Guard { return b.auth.Enforcer() }
 
-// QualifiesNamespace reports whether a namespace is declared with its own stored names.
-func (b *Broker) QualifiesNamespace(ns string) bool { return b.namespaces.Qualifies(ns) }
-
-// TopicOwner returns the namespace that owns a topic with a plain name, or "".
-func (b *Broker) TopicOwner(topic string) string {
-	ns, _ := b.namespaces.OwnerOf(protocol.ResourceTopic, topic)
-	return ns
-}
+// Namespaces returns the declared namespaces and the owners of plain names.
+func (b *Broker) Namespaces() namespace.Registry { return b.namespaces }
 
 // withMetadata returns the current Broker or, while that is loading its metadata or has failed to start, the previous one.
 func (m *Member) withMetadata() *Broker {
@@ -63,10 +58,7 @@ func (m *Member) Topic(name string) (*protocol.TopicConfig, bool) {
 func (m *Member) Group(name string) (*protocol.GroupConfig, bool) {
 	return m.withMetadata().Group(name)
 }
-func (m *Member) QualifiesNamespace(ns string) bool {
-	return m.withMetadata().QualifiesNamespace(ns)
-}
-func (m *Member) TopicOwner(topic string) string   { return m.withMetadata().TopicOwner(topic) }
+func (m *Member) Namespaces() namespace.Registry   { return m.withMetadata().Namespaces() }
 func (m *Member) Name() string                     { return m.current.Load().Name() }
 func (m *Member) IsMaster() bool                   { return m.current.Load().IsMaster() }
 func (m *Member) AdvertisedAddr() string           { return m.current.Load().AdvertisedAddr() }

@@ -167,8 +167,7 @@ type Broker interface {
 	NameServers() []string
 	Guard() *auth.Guard
 	HostFor(client netip.Addr) string // the host at which that client can reach the Broker
-	QualifiesNamespace(ns string) bool
-	TopicOwner(topic string) string
+	Namespaces() namespace.Registry
 }
 
 // localBroker implements Brokers for the Broker in this process.
@@ -202,11 +201,12 @@ func (l *localBroker) Parts(_ context.Context, topic string) ([]Part, error) {
 }
 
 func (l *localBroker) QualifiesNamespace(_ context.Context, ns string) (bool, error) {
-	return l.broker.QualifiesNamespace(ns), nil
+	return l.broker.Namespaces().Qualifies(ns), nil
 }
 
 func (l *localBroker) TopicOwner(_ context.Context, topic string) string {
-	return l.broker.TopicOwner(topic)
+	ns, _ := l.broker.Namespaces().OwnerOf(protocol.ResourceTopic, topic)
+	return ns
 }
 
 func (l *localBroker) Route(ctx context.Context, topic string, client netip.Addr) (route []Place, err error) {
