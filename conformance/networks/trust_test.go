@@ -90,9 +90,10 @@ func TestMigrateCheckBlocksOnConnectedPublicClients(t *testing.T) {
 	require.NoError(t, err, out)
 }
 
-func TestJavaProducerReportsARejectionAsAMissingRoute(t *testing.T) {
+func TestProducersReportARejectionAsAMissingRoute(t *testing.T) {
 	w := newPair(t)
 	w.start(nil, "standalone", standalone)
 	public := client{namespace: target.Here, names: publicServer + ":9876"}
+	public.example(w, "go", "simple.Producer", "route info not found")
 	public.example(w, "java", "simple.Producer", "No route info of this topic")
 }
