@@ -6,7 +6,12 @@
 
 package sched
 
-import "runtime"
+import (
+	_ "crypto/rand" // links the target of SetCryptoSource
+	"io"
+	"runtime"
+	_ "unsafe" // for go:linkname
+)
 
 const Deterministic = true
 
@@ -15,3 +20,6 @@ type Process = runtime.SimProcess
 func Simulate(seed uint64, f func()) { runtime.Simulate(seed, f) }
 
 func CollectGarbage() { runtime.SimCollect() }
+
+//go:linkname SetCryptoSource crypto/internal/rand.SetTestingReader
+func SetCryptoSource(io.Reader)
