@@ -233,7 +233,7 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 	cfg.KeepTLS(b.log)
 	b.accounting = accounting.New(b.clock, deps.rejections)
 	b.limits = b.newLimits(&cfg)
-	links, err := b.newLinks(&cfg)
+	links, err := slaveGuard{b}.newLinks(&cfg)
 	if err != nil {
 		return nil, err
 	}

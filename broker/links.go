@@ -19,8 +19,12 @@ func (c *Config) enforcesACL() bool {
 	return (c.AuthenticationEnabled || c.ACLEnable) && !c.AuthenticationDryRun
 }
 
+// slaveGuard decides who may replicate from a Broker.
+type slaveGuard struct{ broker *Broker }
+
 // newLinks returns the Links of the HA port.
-func (b *Broker) newLinks(cfg *Config) (*innerlink.Links, error) {
+func (g slaveGuard) newLinks(cfg *Config) (*innerlink.Links, error) {
+	b := g.broker
 	links, err := innerlink.New(cfg.InnerConfig, cfg.TLSConfig, b.limits.Internal, b.log)
 	if err != nil {
 		return nil, err
@@ -28,14 +32,14 @@ func (b *Broker) newLinks(cfg *Config) (*innerlink.Links, error) {
 	links.AcceptAlternate(b.limits.Alternate)
 	links.RecordRejections(b.deps.rejections)
 	links.Protect(innerlink.MainPort{ACL: cfg.enforcesACL(), Trust: cfg.Trust, Clock: b.clock, LookupHost: b.deps.LookupHost})
-	return links.ForSlaves(b.deps.admissions, b.isWhitelisted,
+	return links.ForSlaves(b.deps.admissions, g.isWhitelisted,
 		func(context.Context) []string { return b.replication.BrokerVoters() },
 		func(ctx context.Context) []string { return b.replication.SlaveHAHosts(ctx) }), nil
 }
 
 // isWhitelisted reports whether ACL 1.0 lets addr read every topic without a signature, which slaves of 4.x rely on.
-func (b *Broker) isWhitelisted(addr netip.Addr) bool {
-	plain := b.auth.Guard.Plain
+func (g slaveGuard) isWhitelisted(addr netip.Addr) bool {
+	plain := g.broker.auth.Guard.Plain
 	return plain != nil && plain.Rules().IsWhite(addr, "")
 }
 
@@ -48,19 +52,19 @@ func isSlaveRequest(code int32) bool {
 type inProcessKey struct{}
 
 // admitSlaves is an interceptor that opens the HA port to the sender of a slave's request.
-func (b *Broker) admitSlaves(ctx context.Context, c *remoting.Call) error {
+func (g slaveGuard) admitSlaves(ctx context.Context, c *remoting.Call) error {
 	if !isSlaveRequest(c.Request().Code) || ctx.Value(inProcessKey{}) != nil {
 		return nil
 	}
-	if _, relayed := c.Request().Field(protocol.ExtForClient); !relayed && b.mayReplicate(c) {
-		b.deps.admissions.Admit(c.RemoteAddr())
+	if _, relayed := c.Request().Field(protocol.ExtForClient); !relayed && g.mayReplicate(c) {
+		g.broker.deps.admissions.Admit(c.RemoteAddr())
 	}
 	return nil
 }
 
 // mayReplicate reports whether the sender of an accepted request may read all messages.
-func (b *Broker) mayReplicate(c *remoting.Call) bool {
-	cfg := b.cfg.Load()
+func (g slaveGuard) mayReplicate(c *remoting.Call) bool {
+	cfg := g.broker.cfg.Load()
 	if !cfg.enforcesACL() || c.Exempt() {
 		return true
 	}
@@ -68,7 +72,7 @@ func (b *Broker) mayReplicate(c *remoting.Call) bool {
 	if !cfg.AuthorizationDryRun {
 		needs, _ = replication.CommitLogNeeds(c, nil) // it never fails
 	}
-	return b.auth.Guard.CheckPermission(c.User(), c.Origin(), needs...) == nil
+	return g.broker.auth.Guard.CheckPermission(c.User(), c.Origin(), needs...) == nil
 }
 
 // voterHosts returns the addresses of the group's voters, including online changes.

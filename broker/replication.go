@@ -121,7 +121,7 @@ func (b *Broker) newReplication(cfg *Config, epoch *replication.Epoch, links *in
 				Slaves: time.Duration(cfg.SlaveTimeout) * time.Millisecond,
 			}
 		}),
-		Addr: b.AdvertisedAddr, Cluster: b.cluster, FS: b.deps.FS, Clock: b.clock, Links: links, MayReplicate: b.mayReplicate, Dial: b.deps.Dial,
+		Addr: b.AdvertisedAddr, Cluster: b.cluster, FS: b.deps.FS, Clock: b.clock, Links: links, MayReplicate: slaveGuard{b}.mayReplicate, Dial: b.deps.Dial,
 		Log: b.log, HALog: b.deps.Log.With().Str("part", "ha").Logger(),
 		Listen: func(network, addr string) (net.Listener, error) {
 			l, err := b.deps.Listen(network, addr)

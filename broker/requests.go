@@ -104,7 +104,7 @@ func (b *Broker) requests() *remoting.Mux {
 		options = append(options, remoting.WithCheck(guard.Audit.Watch(guard.Check)))
 	}
 	if b.replication.Links.Protected() {
-		options = append(options, remoting.WithInterceptor(b.admitSlaves))
+		options = append(options, remoting.WithInterceptor(slaveGuard{b}.admitSlaves))
 	}
 	if b.gate != nil {
 		options = append(options, remoting.WithInterceptor(b.gate.Intercept))

@@ -43,7 +43,8 @@ func (c *Config) tlsServer(deps *Deps) (server *certs.Server, err error) {
 	if c.TLS.RequiresCertificates() {
 		hasACL := deps.Guard != nil && deps.Guard() != nil && !c.AuthenticationDryRun
 		if !hasACL {
-			deps.Log.Warn().Msg("tls.server.need.client.auth=require: gRPC clients need a certificate too; for clients that cannot present one, set authenticationEnabled=true")
+			deps.Log.Warn().Msg("tls.server.need.client.auth=require: gRPC clients need a certificate too; " +
+				"for clients that cannot present one, set authenticationEnabled=true")
 		}
 		server = c.TLS.MutualServerOf(files, hasACL, deps.Log, "h2")
 	} else {

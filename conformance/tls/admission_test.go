@@ -92,7 +92,8 @@ func TestACLClosesTheHAPort(t *testing.T) {
 	c := target.New(t, target.Binary, target.Options{Broker: withACL(nil)})
 	mustCall(t, from(1), internal, c.Broker.Addr, send("secret"))
 	monitor := remoting.Credentials{AccessKey: "monitor", SecretKey: "another password"}
-	mustCall(t, from(1), internal, c.Broker.Addr, remotingtest.Request(protocol.AuthCreateUser, "username=monitor", `{"username":"monitor","password":"another password"}`))
+	mustCall(t, from(1), internal, c.Broker.Addr, remotingtest.Request(protocol.AuthCreateUser, "username=monitor",
+		`{"username":"monitor","password":"another password"}`))
 	mustCall(t, from(1), internal, c.Broker.Addr, remotingtest.Request(protocol.AuthCreateAcl, "subject=User:monitor",
 		`{"subject":"User:monitor","policies":[{"entries":[{"resource":"Cluster:DefaultCluster","actions":["Get"],"decision":"Allow"}]}]}`))
 

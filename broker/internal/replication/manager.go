@@ -273,7 +273,8 @@ func (m *Manager) Prepare() error {
 		m.listener = l
 		if m.cfg.AccessControl && !m.Links.Protected() {
 			m.Log.Warn().Str("address", m.cfg.HABindAddr).
-				Msg("the HA port is not authenticated, so any client in a trusted network can read all messages: remove innerLinkMode=plain or authenticationDryRun to close it")
+				Msg("the HA port is not authenticated, so any client in a trusted network can read all messages: " +
+					"remove innerLinkMode=plain or authenticationDryRun to close it")
 		}
 	case most > 1 || m.epoch != nil:
 		return err

@@ -11,7 +11,6 @@ import (
 	"net"
 	"slices"
 
-	"rocketd/broker/internal/registrar"
 	"rocketd/internal/raft/election"
 	"rocketd/remoting"
 )
@@ -31,7 +30,8 @@ func (m *Manager) SlaveHAHosts(ctx context.Context) (hosts []string) {
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if addr := members[id]; addr != m.Addr() && m.Links.HasAuthenticated(ctx, addr) {
 			config, _ := m.fetchConfig(ctx, addr)
-			if host := config["brokerIP2"]; host != "" && !registrar.IsLocal(net.JoinHostPort(remoting.BareHost(host), "0")) {
+			host := remoting.BareHost(config["brokerIP2"])
+			if host != "" && host != "localhost" && !net.ParseIP(host).IsLoopback() { // that would admit this master's own host
 				hosts = append(hosts, host)
 			}
 		}

@@ -61,7 +61,7 @@ func (l *Links) Protect(main MainPort) {
 
 // Protected reports whether peers must be voters or authenticated slaves.
 func (l *Links) Protected() bool {
-	return l.Enforcing() || l.mode != Plain && (l.main.ACL || l.mutualTLS)
+	return l.Enforcing() || (l.mode != Plain && (l.main.ACL || l.mutualTLS))
 }
 
 // Admissions are the addresses from which a slave has recently authenticated on the main port. They outlive an epoch.
@@ -165,7 +165,7 @@ func newHostList(hosts Hosts) *hostList { return &hostList{hosts: hosts, busy: m
 func (l *Links) isListed(ctx context.Context, addr netip.Addr, added <-chan struct{}) bool {
 	return slices.ContainsFunc(l.peers.lists, func(list *hostList) bool {
 		return slices.ContainsFunc(l.addrsOf(ctx, list, added), func(listed netip.Addr) bool {
-			return listed == addr || listed.IsLoopback() && addr.IsLoopback()
+			return listed == addr || (listed.IsLoopback() && addr.IsLoopback())
 		})
 	})
 }

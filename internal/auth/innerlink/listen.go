@@ -156,7 +156,7 @@ func (l *Links) check(ctx context.Context, nc net.Conn, secure *tls.Conn) (err e
 		return err
 	}
 	remote := nc.RemoteAddr().String()
-	if err := l.main.Trust.Check(remote, listed || proven || l.Protected() && (l.main.ACL || l.ownCA)); err != nil || listed || proven {
+	if err := l.main.Trust.Check(remote, listed || proven || (l.Protected() && (l.main.ACL || l.ownCA))); err != nil || listed || proven {
 		return err
 	}
 	certified := secure != nil && l.mutualTLS && !l.main.ACL // the handshake has checked the certificate

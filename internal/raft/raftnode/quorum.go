@@ -21,7 +21,8 @@ var connClosed = regexp.MustCompile(`EOF|reset by peer|forcibly closed`)
 // describeUnreachable formats a voter and the error from probing it, for the server log.
 func (n *Node) describeUnreachable(v Voter, err error) string {
 	if connClosed.MatchString(err.Error()) {
-		err = fmt.Errorf("the peer closed the connection: its %s differs, its innerLinkMode, ACL or trustedNetworks rejects this voter, or this voter has not been added with mqadmin voters", n.VotersKey)
+		err = fmt.Errorf("the peer closed the connection: its %s differs, its innerLinkMode, ACL or trustedNetworks rejects this voter, "+
+			"or this voter has not been added with mqadmin voters", n.VotersKey)
 	}
 	return fmt.Sprintf("%s: %v", v, err)
 }
