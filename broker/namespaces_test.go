@@ -162,6 +162,17 @@ func TestADeclarationMustNotStrandMessages(t *testing.T) {
 	require.True(t, b.namespaces.Qualifies("test"))
 }
 
+func TestADeclarationMustNotStrandTheBacklogOfAGroupThatIsOfflineSinceTheUpgrade(t *testing.T) {
+	disk := vfs.NewMem()
+	require.NoError(t, disk.MkdirAll("/store/config"))
+	require.NoError(t, vfs.WriteFile(disk, "/store/config/subscriptionGroup.json", []byte(`{"subscriptionGroupTable":{"G":{"groupName":"G"}}}`)))
+	b := newTenantBroker(t, disk)
+	b.sendAs(protocol.Success, "prod", "orders")
+	b.expect(protocol.Success, protocol.UpdateConsumerOffset, "consumerGroup=G topic=orders queueId=0 commitOffset=0", "")
+	require.Contains(t, b.expect(protocol.InvalidParameter, protocol.UpdateNamespace, "name=prod", "").Remark, "1 unconsumed messages")
+	b.expect(protocol.Success, protocol.UpdateNamespace, "name=test", "")
+}
+
 func TestInvalidDeclarationsAreRejected(t *testing.T) {
 	b := newTenantBroker(t, vfs.NewMem())
 	for _, fields := range []string{"name=a%b", "name=RETRY", "name=a topics=T", "name=a adopt=true topics=TBW102", "name=a adopt=true groups=a.b"} {

@@ -8,7 +8,8 @@ var namespaceLedger = []Entry{
 	{"namespace-declared", "protocol", Deliberate,
 		"A namespace (namespaceV2, or that of gRPC) that mqadmin updateNamespace has declared has its own topics and groups, stored as " +
 			"ns%name, and NameServers respond with their routes. The declaration is a system topic without queues. Java ignores the " +
-			"namespace, so its NameServers and Brokers do not serve a declared one.",
+			"namespace, so its NameServers and Brokers do not serve a declared one. After a declaration or its deletion, a consumer's " +
+			"commit of an offset from the other queue is rejected, and its pull gets PULL_OFFSET_MOVED.",
 		"Otherwise a consumer of one namespace takes the messages of another.", nil},
 	{"namespace-owners", "protocol", Deliberate,
 		"A topic or consumer group that did not exist at the upgrade belongs to the first undeclared namespace that uses it. Requests of " +

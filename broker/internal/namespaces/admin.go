@@ -199,7 +199,7 @@ func (r *Registry) checkBacklog(ctx context.Context, ns, alternative string) err
 	var names []string
 	for _, left := range r.deps.Remaining(ctx) {
 		res := resource{protocol.ResourceGroup, left.Group}
-		if left.Group == "" {
+		if left.Group == "" || (!qualified && r.useOf(res).hasUnknownUsers()) {
 			res, _ = r.ownedAs(protocol.ResourceTopic, left.Topic)
 		}
 		inUse := (qualified && namespace.Of(res.name) == ns) || (!qualified && r.useOf(res).isOf(ns))

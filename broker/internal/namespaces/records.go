@@ -62,6 +62,9 @@ func (u *use) isOf(ns string) bool {
 	return u != nil && (u.Owner == ns || (u.Owner == "" && slices.Contains(u.Users, ns)))
 }
 
+// hasUnknownUsers reports whether a name predates the upgrade, and no namespace has used it since. Its clients may be offline.
+func (u *use) hasUnknownUsers() bool { return u != nil && u.Preexisting && u.Owner == "" && len(u.Users) == 0 }
+
 func (u *use) ownedCount() int {
 	if u == nil || u.Owner == "" {
 		return 0

@@ -67,7 +67,8 @@ trustedNetworks: []
 # required: the pods of a replica group, the NameServers and the Proxies each need different nodes. preferred: they get them if possible.
 antiAffinity: preferred
 
-# Declared topics, consumer groups and users, in the format of docs/resources.md. An upgrade applies them without a restart.
+# Declared namespaces, topics, consumer groups and users, in the format of docs/resources.md. An upgrade applies them without a restart.
+namespaces: []
 topics: []
 groups: []
 users: []

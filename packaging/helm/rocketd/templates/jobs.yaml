@@ -232,8 +232,10 @@ metadata:
   {{- if not (include "rocketd.hooks" .) }}
     rocketd/rollout: pending # see scripts/complete.sh
   {{- end }}
+{{- $declared := dict "topics" .Values.topics "groups" .Values.groups "users" $users }}
+{{- with .Values.namespaces }}{{ $_ := set $declared "namespaces" . }}{{ end }}
 data:
-  resources.yaml: {{ dict "topics" .Values.topics "groups" .Values.groups "users" $users | toYaml | toJson }}
+  resources.yaml: {{ $declared | toYaml | toJson }}
 
 {{- $variables := include "rocketd.jobVariables" . | fromYaml }}
 {{- if not (.Values.upgrade).serviceAccountName }}{{ include "rocketd.jobAccount" (list . $variables) }}{{ end }}
