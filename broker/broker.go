@@ -376,9 +376,6 @@ func (b *Broker) onArrival(a store.Arrival) {
 
 func (b *Broker) nowMs() int64 { return b.clock.Now().UnixMilli() }
 
-// serveAddr returns the address that is advertised to clients and NameServers.
-func (b *Broker) serveAddr() string { return b.cfg.Load().AdvertisedAddr() }
-
 func listenError(key string, addr string, err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%s: the address %s is already in use: is another broker running?", key, addr)

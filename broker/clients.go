@@ -84,7 +84,7 @@ func (b *Broker) newClients() *clients.Manager {
 
 func (b *Broker) newClientAdmin() *clients.Admin {
 	return &clients.Admin{
-		BrokerName: b.cfg.Load().BrokerName, Addr: b.serveAddr, BroadcastSuffix: offsetreset.BroadcastSuffix, Clock: b.clock, Log: b.log,
+		BrokerName: b.cfg.Load().BrokerName, Addr: b.AdvertisedAddr, BroadcastSuffix: offsetreset.BroadcastSuffix, Clock: b.clock, Log: b.log,
 		Producers: b.clients.Producers, Consumers: b.clients.Consumers, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Record: func(phyOffset int64) ([]byte, error) { return awaitRead(b, b.store.VerifiedRecord, phyOffset) }, ReadError: b.readError,
 	}

@@ -111,7 +111,7 @@ func (b lossRecovery) reportPossibleLoss(cause string) {
 
 // resetCommand returns the command that moves a group back to a time on this Broker, and never forward.
 func (b lossRecovery) resetCommand(at string) string {
-	return fmt.Sprintf("mqadmin resetOffsetByTime -f false -s %s -b %s -g GROUP -t TOPIC", at, b.serveAddr())
+	return fmt.Sprintf("mqadmin resetOffsetByTime -f false -s %s -b %s -g GROUP -t TOPIC", at, b.AdvertisedAddr())
 }
 
 func (b lossRecovery) saveRepairs() error {

@@ -46,7 +46,7 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 			"consumer_manager": l.consumer, "heartbeat": l.heartbeat, "transaction": l.endTransaction, "admin": l.admin, "reply": l.reply,
 		},
 
-		Addr: b.serveAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic, ExtFilter: extFilter,
+		Addr: b.AdvertisedAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic, ExtFilter: extFilter,
 		PendingPuts: b.replication.Pending.Len, ParkedRequests: b.parked.Len, CheckReady: b.CheckReady,
 		LocalMinOffset: func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
 		Popped:         func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },

@@ -24,7 +24,8 @@ func TestMigratedUserHasSamePermissions(t *testing.T) {
 		for _, name := range []string{"a", "bb", "c", "d", "other", message.TraceTopic, "%LMQ%$a$x", "%LMQ%$other$x"} {
 			for action := protocol.Pub; action <= protocol.List; action <<= 1 {
 				for _, need := range []protocol.Need{remoting.OnTopic(name, action), remoting.OnGroup(name, action), {Resource: protocol.ResourceCluster, OneOf: action}} {
-					require.Equal(t, old.May(need), new(Guard).authorize(caller{who: user}, []protocol.Need{need}, false) == nil, "%s with %s, by default %s", need, named, usual)
+					err := new(Guard).authorize(caller{who: user}, []protocol.Need{need}, false)
+					require.Equal(t, old.May(need), err == nil, "%s with %s, by default %s", need, named, usual)
 				}
 			}
 		}

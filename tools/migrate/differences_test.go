@@ -109,6 +109,7 @@ var cases = map[string][2][]string{
 	"acl1-rights":           {{acl1}, {acl2}},
 	"acl1-white":            {{acl1}, {acl2}},
 	"access-rights":         {{"authorizationEnabled=true"}, {acl1, acl2}},
+	"access-administration": {{acl2}, {acl1, "authorizationEnabled=true"}},
 	"access-passwords":      {{acl2, "authenticationMetadataProvider=Local"}, {acl1}},
 	"access-audit":          {{acl1, acl2}, {"aclEnable=false"}},
 	"proxy-remoting-acl":    {{acl1, acl2}, {"proxy"}},
