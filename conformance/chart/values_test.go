@@ -164,7 +164,7 @@ func TestJobsChangeOnlyNamedObjects(t *testing.T) {
 
 func TestNamespacesReachTheResourcesFile(t *testing.T) {
 	file := func(values ...string) string {
-		return fmt.Sprint(render(t, slices.Concat(production, values)...)["ConfigMap/mq-resources"].Data["resources.yaml"])
+		return render(t, slices.Concat(production, values)...)["ConfigMap/mq-resources"].Data["resources.yaml"]
 	}
 	require.Contains(t, file("--set", "namespaces[0].name=prod"), "namespaces:\n- name: prod\n")
 	require.NotContains(t, file(), "namespaces")
