@@ -13,7 +13,9 @@ import (
 func TestAuthenticationAloneMakesNoUserAnAdministrator(t *testing.T) {
 	b := newSecuredBroker(t, func(c *Config) { c.AuthorizationEnabled = false })
 	b.byRoot(protocol.AuthCreateUser, "username=alice", `{"password":"pw"}`)
-	byAlice := func(code int32, fields, body string) *protocol.Command { return b.as("alice", "pw", code, fields, body) }
+	byAlice := func(code int32, fields, body string) *protocol.Command {
+		return b.as("alice", "pw", code, fields, body)
+	}
 
 	require.Equal(t, protocol.Success, byAlice(protocol.SendMessage, sendFields("T", ""), "m").Code)
 	require.Equal(t, protocol.Success, byAlice(protocol.GetMaxOffset, "topic=T queueId=0", "").Code)

@@ -232,7 +232,7 @@ func TestAdminRequestsReachAClientUnderItsOwnNames(t *testing.T) {
 		return req, admin.readResponse()
 	}
 	_, info := relay(protocol.GetConsumerRunningInfo, "", `{"mqTable":{{"queueId":0,"topic":"T"}:{}},"jstack":"\"topic\":\"T\""}`)
-	require.Equal(t, `{"mqTable":{{"queueId":0,"topic":"prod%T"}:{}},"jstack":"\"topic\":\"T\""}`, string(info.Body)) //nolint:testifylint // not standard JSON
+	require.Equal(t, `{"mqTable":{{"queueId":0,"topic":"prod%T"}:{}},"jstack":"\"topic\":\"T\""}`, string(info.Body))
 	direct, _ := relay(protocol.ConsumeMessageDirectly, "topic=prod%T msgId="+id, "{}")
 	require.Equal(t, "T", ownMessages(t, direct)[0].Topic)
 

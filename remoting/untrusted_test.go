@@ -20,7 +20,7 @@ func TestUntrustedClientGetsAnErrorForEachRequest(t *testing.T) {
 		for opaque, body := range [][]byte{nil, make([]byte, 100<<10), nil} {
 			raw.WriteFrame(request(codeWho, int32(opaque), "", body))
 			resp := raw.ReadFrame()
-			require.EqualValues(t, protocol.NoPermission, resp.Code)
+			require.Equal(t, protocol.NoPermission, resp.Code)
 			require.EqualValues(t, opaque, resp.Opaque)
 			require.Regexp(t, `198\.51\.100\.7 .* trustedNetworks`, resp.Remark)
 		}

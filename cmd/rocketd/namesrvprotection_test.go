@@ -38,7 +38,7 @@ func rejectsChanges(t *testing.T, names string, keys remoting.Credentials) bool 
 		resp := call(code)
 		return resp.Code == protocol.NoPermission || strings.Contains(resp.Remark, "accessKey")
 	}
-	require.EqualValues(t, protocol.Success, call(protocol.GetRouteInfoByTopic).Code)
+	require.Equal(t, protocol.Success, call(protocol.GetRouteInfoByTopic).Code)
 	rejects := isRejected(protocol.RegisterBroker)
 	for _, code := range []int32{protocol.DeleteTopicInNamesrv, protocol.UpdateNamesrvConfig} {
 		require.Equal(t, rejects, isRejected(code), protocol.RequestName(code))

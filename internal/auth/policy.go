@@ -267,7 +267,7 @@ func (rs *rules) first(need *target, actions protocol.Actions, from netip.Addr) 
 	if !isLite || need.Resource != protocol.ResourceTopic || own == nil || own.deny {
 		return own
 	}
-	inherited, inheritedIsCustom := rs.firstOfType(&target{Need: protocol.Need{Resource: need.Resource, Name: parent}}, actions, from)
+	inherited, inheritedIsCustom := rs.firstOfType(&target{Resource: need.Resource, Name: parent}, actions, from)
 	if inherited == nil || !inherited.deny || inherited.on.matches(need.Resource, need.Name) { // own outranks a rule that matches both
 		return own
 	}

@@ -38,7 +38,7 @@ func ConnectedClients(ports map[int32]bool) (clients []Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	v6, err := proc.NetTCP6() //nolint:staticcheck // likewise
+	v6, err := proc.NetTCP6()                          //nolint:staticcheck // likewise
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // IPv6 may be disabled
 		return nil, err
 	}

@@ -63,7 +63,9 @@ func (u *use) isOf(ns string) bool {
 }
 
 // hasUnknownUsers reports whether a name predates the upgrade, and no namespace has used it since. Its clients may be offline.
-func (u *use) hasUnknownUsers() bool { return u != nil && u.Preexisting && u.Owner == "" && len(u.Users) == 0 }
+func (u *use) hasUnknownUsers() bool {
+	return u != nil && u.Preexisting && u.Owner == "" && len(u.Users) == 0
+}
 
 func (u *use) ownedCount() int {
 	if u == nil || u.Owner == "" {
