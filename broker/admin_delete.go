@@ -42,14 +42,14 @@ type deleter struct {
 	isSystemTopic func(topic string) bool
 	putError      func(err error) error
 	forgetFilters func(group string)
-	releaseOwner  func(kind protocol.Resource, name string) error
+	release       func(kind protocol.Resource, name string, popTopics func(group string) []string) error
 }
 
 func (b *Broker) newDeleter(cleaner *queueCleaner) *deleter {
 	return &deleter{
 		cleaner: cleaner, retryTopics: sync.OnceValue(func() *pop.RetryTopics { return pop.NewRetryTopics(b.topics, b.store) }),
 		topics: b.topics, groups: b.groups, offsets: b.offsets, modes: b.replication.Modes, static: b.static, stats: b.stats, registrar: b.registrar,
-		config: b.Config, isSystemTopic: b.isSystemTopic, putError: b.putError, forgetFilters: b.subscriptions.Forget, releaseOwner: b.namespaces.Release,
+		config: b.Config, isSystemTopic: b.isSystemTopic, putError: b.putError, forgetFilters: b.subscriptions.Forget, release: b.namespaces.Release,
 	}
 }
 
@@ -98,8 +98,8 @@ func (d *deleter) deleteGroup(ctx context.Context, c *remoting.Call, req *protoc
 		return nil, err
 	}
 	d.forgetFilters(req.GroupName)
-	if err := d.releaseOwner(protocol.ResourceGroup, req.GroupName); err != nil || !req.CleanOffset {
-		return nil, err
+	if !req.CleanOffset {
+		return nil, d.releaseOwner(protocol.ResourceGroup, req.GroupName)
 	}
 	topics := d.offsets.TopicsOf(req.GroupName)
 	err := d.cleaner.removeOffsets(c, req.GroupName, topics)
@@ -117,7 +117,11 @@ func (d *deleter) deleteGroup(ctx context.Context, c *remoting.Call, req *protoc
 		}
 		d.registrar.Announce(ctx)
 	}
-	return nil, errors.Join(err, d.cleaner.saveDeletions())
+	return nil, errors.Join(err, d.cleaner.saveDeletions(), d.releaseOwner(protocol.ResourceGroup, req.GroupName))
+}
+
+func (d *deleter) releaseOwner(kind protocol.Resource, name string) error {
+	return d.release(kind, name, func(group string) []string { return d.retryTopics().Topics(group) })
 }
 
 // popRetryTopics returns the existing POP retry topics of a topic and group that must be deleted along with either of

@@ -11,6 +11,8 @@ import (
 	"rocketd/broker/internal/namespaces"
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/protocol"
+	"rocketd/store/metadata"
 )
 
 // newNamespaces runs before the store, the drain service and replication exist.
@@ -24,7 +26,24 @@ func newNamespaces(b *Broker, cfg *Config) *namespaces.Registry {
 				return first < end
 			})
 		},
-		Remaining:     func(ctx context.Context) []diagnostics.Remaining { return b.drain.Report(ctx).Remaining },
+		Remaining: func() []diagnostics.Remaining { return b.drain.AllRemaining() },
+		Modes:     func() *metadata.RequestModes { return b.replication.Modes },
+		CreateGroups: func(groups []*protocol.GroupConfig) error {
+			if err := b.positions.PutGroups(groups); err != nil {
+				return err
+			}
+			return b.clients.CreateDeclaredRetryTopics(groups)
+		},
+		CreateTopics: func(topics []*protocol.TopicConfig) error {
+			if _, err := b.topics.EnsureAll(topics); err != nil {
+				return err
+			}
+			for _, topic := range topics {
+				b.positions.QueuesAdded(topic.TopicName, 0, false)
+			}
+			b.replication.ReplicateOffsets()
+			return b.offsets.Save()
+		},
 		IsMaster:      func() bool { return b.replication.AcceptsWrites() },
 		CheckMaster:   b.checkMaster,
 		Replicate:     func(ctx context.Context) error { return b.replication.PublishOwners(ctx) },

@@ -74,7 +74,7 @@ func TestANewNameBelongsToTheFirstNamespaceThatUsesIt(t *testing.T) {
 	b.expect(protocol.NoPermission, protocol.PullMessage, pullFields("orders", 0, "consumerGroup=H ns=test"), "")
 	b.expect(protocol.NoPermission, protocol.UpdateConsumerOffset, "consumerGroup=G topic=other queueId=0 commitOffset=9 ns=test", "")
 	b.expect(protocol.NoPermission, protocol.ViewMessageByID, "offset=0 ns=test", "")
-	for _, topic := range []string{"%RETRY%G", "%DLQ%G", "prod%orders", "%RETRY%prod%G"} {
+	for _, topic := range []string{"%RETRY%G", "%DLQ%G", "%RETRY%G_orders"} {
 		b.sendAs(protocol.NoPermission, "test", topic)
 	}
 	require.Equal(t, []protocol.NamespaceInfo{{Name: "prod", Topics: []string{"orders"}, Groups: []string{"G"}}}, b.table().Namespaces,
@@ -100,7 +100,9 @@ func TestADeletionReleasesTheOwner(t *testing.T) {
 	b.expect(protocol.Success, protocol.DeleteTopicInBroker, "topic=%RETRY%G", "")
 	b.expect(protocol.Success, protocol.PullMessage, pullFields("orders", 0, "ns=test"), "")
 
-	b.expect(protocol.Success, protocol.DeleteNamespace, "name=test", "")
+	require.Contains(t, b.expect(protocol.InvalidParameter, protocol.DeleteNamespace, "name=test", "").Remark,
+		"another namespace could take over the names of test, and get 1 unconsumed messages")
+	b.expect(protocol.Success, protocol.DeleteNamespace, "name=test force=true", "")
 	require.Empty(t, b.table().Namespaces)
 }
 
@@ -120,12 +122,16 @@ func TestNamesFromBeforeTheUpgradeAreSharedUntilAdopted(t *testing.T) {
 	require.Equal(t, "[prod true]", fmt.Sprint(ownerOfTopic(b, "old")))
 	b.expect(protocol.InvalidParameter, protocol.UpdateNamespace, "name=test adopt=true topics=old", "")
 
-	b.expect(protocol.Success, protocol.DeleteNamespace, "name=prod", "")
+	b.expect(protocol.InvalidParameter, protocol.DeleteNamespace, "name=prod", "")
+	b.expect(protocol.Success, protocol.DeleteNamespace, "name=prod force=true", "")
 	b.sendAs(protocol.Success, "test", "old")
 	b.sendAs(protocol.Success, "prod", "old")
 
 	b.sendAs(protocol.Success, "test", "team%old") // a client with both kinds of namespace
+	b.sendAs(protocol.Success, "test", "team%new")
+	b.sendAs(protocol.NoPermission, "prod", "team%new")
 	b.expect(protocol.Success, protocol.UpdateNamespace, "name=team", "")
+	b.sendAs(protocol.NoPermission, "test", "%RETRY%team%G")
 	b.sendAs(protocol.NoPermission, "test", "team%old")
 }
 

@@ -57,7 +57,7 @@ func defaultTransactionSettings() TransactionSettings {
 func (b *Broker) newCheckSender() *transaction.CheckSender {
 	return transaction.NewCheckSender(transaction.CheckSenderDeps{
 		BrokerName: b.cfg.Load().BrokerName, Producers: b.clients.Producers, Guard: b.Guard, Limits: b.transactionLimits,
-		Recorder: &b.accounting.Diagnosis.Transactions, Clock: b.clock, Log: b.log,
+		Recorder: &b.accounting.Diagnosis.Transactions, IsForeign: b.namespaces.IsForeign, Clock: b.clock, Log: b.log,
 	})
 }
 

@@ -13,11 +13,12 @@ import (
 
 	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
 
 // storedTopic returns the name under which the Brokers have a topic of the request's namespace. The namespace keeps its plain names
-// in the clusters that have not declared it.
+// in the clusters that have not declared it, and all share a cluster's reply topic.
 func (r *registry) storedTopic(req *protocol.Command, topic string) string {
 	ns, _ := req.Field("ns")
 	if ns == "" {
@@ -26,8 +27,9 @@ func (r *registry) storedTopic(req *protocol.Command, topic string) string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	declaredOn, stored := r.topics[namespace.DeclaredPrefix+ns], namespace.Qualify(ns, topic)
+	cluster, forReplies := strings.CutSuffix(topic, message.ReplyTopicSuffix)
 	switch {
-	case len(declaredOn) == 0:
+	case len(declaredOn) == 0 || (forReplies && len(r.clusters[cluster]) > 0):
 		return topic
 	case len(r.topics[stored]) > 0 || len(r.topics[topic]) == 0:
 		return stored

@@ -16,7 +16,7 @@ func TestADeclaredNamespaceGetsTheRoutesOfItsStoredNames(t *testing.T) {
 	f := newServer(t, func(c *Config) { c.OrderMessageEnable = true })
 	markers := []string{"rmq_sys_NAMESPACE_prod", "rmq_sys_ADOPTED_NAMESPACE_old"}
 	f.mustRegister(broker{name: "a", addr: "a:1", topics: topics(append(markers, "prod%orders", "%RETRY%prod%G", "TBW102")...)})
-	added := f.mustRegister(broker{name: "b", addr: "b:1", topics: topics("orders", "payments", "%RETRY%G")})
+	added := f.mustRegister(broker{name: "b", addr: "b:1", topics: topics("orders", "payments", "%RETRY%G", "ORDER_REPLY_TOPIC", "other_REPLY_TOPIC")})
 	other := f.mustRegister(broker{cluster: "other", name: "c", addr: "c:1", topics: topics("elsewhere", "more")})
 	f.must(protocol.PutKVConfig, map[string]string{"namespace": protocol.NamespaceOrderTopic, "key": "prod%orders", "value": "a:4"}, nil)
 
@@ -29,6 +29,7 @@ func TestADeclaredNamespaceGetsTheRoutesOfItsStoredNames(t *testing.T) {
 	for query, want := range map[[2]string]string{
 		{"prod", "orders"}: "a", {"prod", "%RETRY%G"}: "a", {"prod", "TBW102"}: "a", {"prod", "payments"}: "", {"prod", "elsewhere"}: "c",
 		{"old", "orders"}: "b", {"test", "orders"}: "b", {"", "orders"}: "b", {"", "prod%orders"}: "a",
+		{"prod", "ORDER_REPLY_TOPIC"}: "", {"prod", "other_REPLY_TOPIC"}: "b",
 	} {
 		got := ""
 		for _, q := range routeOf(query[0], query[1]).QueueDatas {

@@ -33,10 +33,15 @@ func (g *Guard) targetOf(need protocol.Need, claimed string) target {
 		return t
 	}
 	t.claimed = claimed
-	if t.within = namespace.Of(need.Name); t.within != "" || g.OwnerOf == nil {
+	if t.within = namespace.Of(need.Name); g.OwnerOf == nil {
 		return t
 	}
-	if owner, adopted := g.OwnerOf(ownedAs(need)); adopted {
+	kind, name := ownedAs(need)
+	owner, adopted := g.OwnerOf(kind, name)
+	if owner == "" && kind == protocol.ResourceGroup {
+		owner, adopted = namespace.PopRetryOwner(name, g.OwnerOf)
+	}
+	if adopted && t.within == "" {
 		t.within = owner
 	} else {
 		t.firstUser = owner

@@ -21,7 +21,7 @@ func teamGuard(entries ...string) *Guard {
 			ACLs:  []protocol.ACLInfo{{Subject: "User:shop", Policies: policies(custom, entries...)}},
 		}.Accounts(),
 		OwnerOf: func(r protocol.Resource, name string) (string, bool) {
-			owner := map[string]string{"Topic:orders": "prod", "Group:billing": "prod", "Topic:trials": "test"}[r.String()+":"+name]
+			owner := map[string]string{"Topic:orders": "prod", "Group:billing": "prod", "Topic:trials": "test", "Topic:a%trials": "test"}[r.String()+":"+name]
 			return owner, owner == "prod"
 		},
 	}
@@ -29,8 +29,8 @@ func teamGuard(entries ...string) *Guard {
 
 func TestNamespaceEntriesCoverTopicsRetriesAndDeadLetters(t *testing.T) {
 	ofProd := []string{"prod%orders", "%RETRY%prod%billing", "%RETRY%prod%billing+prod%orders", "%DLQ%prod%billing", "%LMQ%$prod%chat$room",
-		"orders", "%RETRY%billing", "%DLQ%billing", "%LMQ%$orders$room"}
-	others := []string{"production%orders", "test%prod%orders", "%DLQ%test%billing", "trials", "billing", "TBW102"}
+		"orders", "%RETRY%billing", "%DLQ%billing", "%LMQ%$orders$room", "%RETRY%billing_orders", "prod%ORDER_REPLY_TOPIC"}
+	others := []string{"production%orders", "test%prod%orders", "%DLQ%test%billing", "trials", "billing", "TBW102", "%RETRY%billing_v2"}
 	for _, c := range []struct {
 		entries         []string
 		allowed, denied []string
@@ -41,6 +41,7 @@ func TestNamespaceEntriesCoverTopicsRetriesAndDeadLetters(t *testing.T) {
 		{[]string{"Allow Sub Namespace:*", "Deny Sub Namespace:te*", "Deny Sub Topic:*"}, ofProd, []string{"test%orders", "billing"}},
 		{[]string{"Allow Sub Namespace:test"}, []string{"test%orders"}, []string{"trials"}},
 		{[]string{"Allow Sub Topic:t*", "Deny Sub Namespace:test"}, []string{"tasks"}, []string{"trials", "test%orders"}},
+		{[]string{"Allow Sub Topic:*", "Deny Sub Namespace:test"}, []string{"a%tasks"}, []string{"a%trials"}},
 		{[]string{"Allow Sub Namespace:prod", "Deny Sub Topic:%DLQ%*"}, []string{"prod%orders"}, []string{"%DLQ%prod%billing"}},
 		{[]string{"Deny Sub Namespace:prod", "Allow Sub Topic:prod%*"}, nil, []string{"prod%orders"}},
 		{

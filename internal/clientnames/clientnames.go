@@ -38,7 +38,7 @@ func translate(c *remoting.Call, ns string) (*remoting.Translation, error) {
 	if !listed && !slices.ContainsFunc(c.Takes(), func(f protocol.HeaderField) bool { return fieldRule(f) != nil }) {
 		return nil, nil
 	}
-	n := &names{ns: ns}
+	n := &names{ns: ns, replies: req.Code == protocol.SendReplyMessage || req.Code == protocol.SendReplyMessageV2}
 	translation := &remoting.Translation{Fields: n.requestFields(req, c.Takes(), row), Body: req.Body, Peer: c.Peer()}
 	if n.err != nil {
 		return nil, n.err

@@ -20,6 +20,7 @@ type names struct {
 	ns       string
 	strips   bool   // from stored names to the client's; otherwise the reverse
 	popGroup string // the client's name of a group whose POP retry topics the request may name
+	replies  bool   // the request is a reply, whose topic belongs to the cluster
 
 	sawStored      bool  // a name had the namespace already
 	sawStoredGroup bool  // so had the name of a group
@@ -58,6 +59,9 @@ func (n *names) topic(name string) string {
 			name = strings.Replace(name, "_"+n.ns+namespace.Separator, "_", 1)
 			name = strings.Replace(name, "+"+n.ns+namespace.Separator, "+", 1)
 		}
+		return name
+	}
+	if n.replies && strings.HasSuffix(name, message.ReplyTopicSuffix) {
 		return name
 	}
 	if !strings.HasPrefix(name, namespace.Separator) {

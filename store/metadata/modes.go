@@ -62,6 +62,18 @@ func (t *RequestModes) Get(topic, group string) (*protocol.RequestMode, bool) {
 	return mode, ok
 }
 
+// OfGroup returns copies of a group's modes, in no particular order.
+func (t *RequestModes) OfGroup(group string) (modes []protocol.RequestMode) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, groups := range t.byTopic {
+		if mode, ok := groups[group]; ok {
+			modes = append(modes, *mode)
+		}
+	}
+	return modes
+}
+
 // Put sets a mode and returns once it is persisted.
 func (t *RequestModes) Put(mode *protocol.RequestMode) error {
 	t.mu.Lock()

@@ -7,9 +7,11 @@ package adminclient
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 )
 
@@ -45,36 +47,84 @@ func (a *Admin) CheckNamespaceSupport(masters, slaves []string) error {
 	return errors.Join(onEach("NameServer", a.Names, supports), onEach("Broker", slices.Concat(masters, slaves), supports))
 }
 
-// PreviewNamespace tries a declaration on all masters without making it, and returns the request that makes it. That lists the
-// names that any master would adopt, because each master knows only of the clients that it has served.
-func (a *Admin) PreviewNamespace(masters []string, header protocol.UpdateNamespaceHeader) (protocol.UpdateNamespaceHeader, error) {
+// NamespacePreview is the result of a declaration's dry run.
+type NamespacePreview struct {
+	// Header makes the declaration. It lists the names that any master would adopt, because each knows only of the clients that it has served.
+	Header protocol.UpdateNamespaceHeader
+	// CreatedTopics and CreatedGroups are the stored names that any master would create.
+	CreatedTopics, CreatedGroups []string
+}
+
+// PreviewNamespace tries a declaration on all masters without making it.
+func (a *Admin) PreviewNamespace(masters []string, header protocol.UpdateNamespaceHeader) (p NamespacePreview, err error) {
 	if err := a.checkExisting(masters, header); err != nil {
-		return header, err
+		return p, err
 	}
 	results, err := a.tryNamespace(masters, header)
-	if err != nil || !header.Adopt {
-		return header, err
+	if err != nil {
+		return p, err
 	}
 	var topics, groups []string
-	for _, info := range results {
-		topics, groups = append(topics, info.Topics...), append(groups, info.Groups...)
+	for _, d := range results {
+		topics, groups = append(topics, d.Topics...), append(groups, d.Groups...)
+		p.CreatedTopics, p.CreatedGroups = append(p.CreatedTopics, d.CreatedTopics...), append(p.CreatedGroups, d.CreatedGroups...)
 	}
-	header.Topics, header.Groups = joinSorted(topics), joinSorted(groups)
-	_, err = a.tryNamespace(masters, header)
-	return header, err
+	if header.Adopt {
+		header.Topics, header.Groups = strings.Join(sortedSet(topics), ","), strings.Join(sortedSet(groups), ",")
+		_, err = a.tryNamespace(masters, header)
+	}
+	if err == nil && !header.Force {
+		err = a.CheckOtherClusters(masters, header.Name, !header.Adopt)
+	}
+	return NamespacePreview{header, sortedSet(p.CreatedTopics), sortedSet(p.CreatedGroups)}, err
 }
 
-func joinSorted(names []string) string {
-	return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ",")
-}
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
-func (a *Admin) tryNamespace(masters []string, header protocol.UpdateNamespaceHeader) ([]*protocol.NamespaceInfo, error) {
+func (a *Admin) tryNamespace(masters []string, header protocol.UpdateNamespaceHeader) ([]*namespace.Declaration, error) {
 	header.DryRun = true
-	results := make([]*protocol.NamespaceInfo, len(masters))
+	results := make([]*namespace.Declaration, len(masters))
 	return results, onEach("Broker", masters, func(i int, addr string) (err error) {
-		results[i], err = Decode[protocol.NamespaceInfo](a.CallBroker(addr, Request(protocol.UpdateNamespace, header)))
+		results[i], err = Decode[namespace.Declaration](a.CallBroker(addr, Request(protocol.UpdateNamespace, header)))
 		return err
 	})
+}
+
+// CheckOtherClusters returns an error if a change on these masters could leave a namespace with stored names in one cluster and with plain
+// names in another. mqproxy applies a declaration to all clusters of its NameServers. qualified is the state after the change.
+func (a *Admin) CheckOtherClusters(masters []string, ns string, qualified bool) error {
+	info, err := a.Clusters()
+	if err != nil {
+		return err
+	}
+	var others []string
+	clusterOf := map[string]string{}
+	for _, cluster := range slices.Sorted(maps.Keys(info.ClusterAddrTable)) {
+		var addrs []string
+		for _, name := range info.ClusterAddrTable[cluster] {
+			if addr := info.BrokerAddrTable[name].BrokerAddrs[MasterID]; addr != "" {
+				addrs, clusterOf[addr] = append(addrs, addr), cluster
+			}
+		}
+		if !slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(masters, addr) }) {
+			others = append(others, sortedSet(addrs)...)
+		}
+	}
+	err = onEach("Broker", others, func(_ int, addr string) error {
+		table, err := a.NamespacesAt(addr)
+		if errors.Is(err, ErrNoNamespaces) && !qualified {
+			return nil
+		}
+		if n := FindNamespace(table, ns); n.Name != "" && (NamespaceState(n) == NamespaceDeclared) != qualified {
+			return fmt.Errorf("the namespace %s is %s in the cluster %s", ns, NamespaceState(n), clusterOf[addr])
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%w\nmqproxy applies a declaration to all clusters of its NameServers. Change them together, with mqadmin and -c CLUSTER1,CLUSTER2. "+
+			"If no mqproxy serves this namespace in another cluster, use --force", err)
+	}
+	return nil
 }
 
 // checkExisting rejects a listed topic or group that no master has, because a misspelled name would leave the real one unprotected.
@@ -119,5 +169,8 @@ func (a *Admin) PreviewNamespaceDeletion(masters []string, header protocol.Delet
 	if err == nil && !slices.Contains(known, true) {
 		return fmt.Errorf("no master knows the namespace %q", header.Name)
 	}
-	return err
+	if err != nil || header.Force {
+		return err
+	}
+	return a.CheckOtherClusters(masters, header.Name, false)
 }

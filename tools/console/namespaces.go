@@ -138,7 +138,9 @@ func (rq *request) previewNamespace(c namespaceChange) (v namespacePreview, err 
 	if c.state == adminclient.NamespaceUndeclared {
 		err = rq.PreviewNamespaceDeletion(masters, protocol.DeleteNamespaceHeader{Name: c.header.Name, Force: c.header.Force})
 	} else if err = rq.CheckNamespaceSupport(masters, slaves); err == nil {
-		v.header, err = rq.PreviewNamespace(masters, c.header)
+		var preview adminclient.NamespacePreview
+		preview, err = rq.PreviewNamespace(masters, c.header)
+		v.header = preview.Header
 	}
 	if err != nil {
 		return v, reject(http.StatusConflict, i18n.T("Nothing was changed. {1}", i18n.Lines(adminclient.ReasonOf(err))))

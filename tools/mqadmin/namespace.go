@@ -20,7 +20,7 @@ import (
 
 func namespaceOptions(own ...option) []option {
 	return append([]option{
-		{short: "c", long: "clusterName", arg: true, required: true, group: "target", text: "All masters of this cluster"},
+		{short: "c", long: "clusterName", arg: true, required: true, group: "target", text: "All masters of this cluster, or of several, eg: A,B"},
 		{short: "b", long: "brokerAddr", arg: true, required: true, group: "target", text: "All masters of this Broker's cluster"},
 		{long: "namespace", arg: true, required: true, text: "The namespace"},
 		{long: "force", text: "Accept that its clients no longer get the messages that are stored now"},
@@ -48,12 +48,14 @@ func deleteNamespaceCommand() *command {
 
 // changedNamespace is the result of updateNamespace and deleteNamespace.
 type changedNamespace struct {
-	Namespace   string   `json:"namespace"`
-	State       string   `json:"state"`
-	Topics      []string `json:"topics,omitempty"` // the plain names that it owns
-	Groups      []string `json:"groups,omitempty"`
-	BrokerAddrs []string `json:"brokerAddrs"`
-	DryRun      bool     `json:"dryRun"`
+	Namespace     string   `json:"namespace"`
+	State         string   `json:"state"`
+	Topics        []string `json:"topics,omitempty"` // the plain names that it owns
+	Groups        []string `json:"groups,omitempty"`
+	CreatedTopics []string `json:"createdTopics,omitempty"` // the stored names that get the settings of the plain ones
+	CreatedGroups []string `json:"createdGroups,omitempty"`
+	BrokerAddrs   []string `json:"brokerAddrs"`
+	DryRun        bool     `json:"dryRun"`
 }
 
 func updateNamespace(s *session, o parsedOptions) error {
@@ -72,14 +74,19 @@ func updateNamespace(s *session, o parsedOptions) error {
 	header := protocol.UpdateNamespaceHeader{
 		Name: o.text("namespace"), Adopt: o.has("adopt"), Topics: strings.Join(topics, ","), Groups: strings.Join(groups, ","), Force: o.has("force"),
 	}
+	var preview adminclient.NamespacePreview
 	err = s.CheckNamespaceSupport(masters, slaves)
 	if err == nil {
-		header, err = s.PreviewNamespace(masters, header)
+		preview, err = s.PreviewNamespace(masters, header)
 	}
 	if err != nil {
 		return nothingChanged(err)
 	}
-	result := changedNamespace{header.Name, adminclient.NamespaceDeclared, splitList(header.Topics), splitList(header.Groups), masters, o.has("dry-run")}
+	header = preview.Header
+	result := changedNamespace{
+		Namespace: header.Name, State: adminclient.NamespaceDeclared, Topics: splitList(header.Topics), Groups: splitList(header.Groups),
+		CreatedTopics: preview.CreatedTopics, CreatedGroups: preview.CreatedGroups, BrokerAddrs: masters, DryRun: o.has("dry-run"),
+	}
 	if header.Adopt {
 		result.State = adminclient.NamespaceAdopted
 	}
@@ -103,6 +110,7 @@ func deleteNamespace(s *session, o parsedOptions) error {
 func nothingChanged(err error) error { return fmt.Errorf("%w\nNothing was changed", err) }
 
 func (s *session) changeNamespace(result changedNamespace, request func() *protocol.Command) error {
+	changed := false
 	err := s.eachBroker(result.BrokerAddrs, func(addr string) error {
 		if result.DryRun {
 			s.printf("%s: the namespace %s would be %s.\n", addr, result.Namespace, result.State)
@@ -112,16 +120,29 @@ func (s *session) changeNamespace(result changedNamespace, request func() *proto
 		if err != nil {
 			return err
 		}
+		changed = true
 		if s.printf("%s: the namespace %s is %s.\n", addr, result.Namespace, result.State); resp.Remark != "" {
 			s.warn(errors.New(addr + ": " + resp.Remark))
 		}
 		return nil
 	})
-	if err != nil {
+	switch {
+	case err != nil && changed && result.State == adminclient.NamespaceUndeclared:
+		return fmt.Errorf("%w\nA master that keeps the declaration passes it back to the others after 10 minutes", err)
+	case err != nil && changed:
+		return fmt.Errorf("%w\nThe other masters of the cluster take over the declaration within 30 seconds, even if it hides messages there. "+
+			"A client without a namespace can still consume those", err)
+	case err != nil:
 		return err
 	}
 	s.printNames("Topics", result.Topics)
 	s.printNames("Groups", result.Groups)
+	verb := "created"
+	if result.DryRun {
+		verb = "to create"
+	}
+	s.printNames("Topics "+verb, result.CreatedTopics)
+	s.printNames("Groups "+verb, result.CreatedGroups)
 	return s.report(result)
 }
 
@@ -131,27 +152,34 @@ func (s *session) printNames(label string, names []string) {
 	}
 }
 
-// allReplicas returns the addresses of a cluster's masters and slaves, and fails if a replica group has no master. -b also selects a
-// whole cluster, because masters take over each other's declarations.
+// allReplicas returns the addresses of the masters and slaves of the selected clusters, and fails if a replica group has no master.
+// -b selects a whole cluster, because masters take over each other's declarations.
 func (s *session) allReplicas(o parsedOptions) (masters, slaves []string, err error) {
-	cluster := o.text("c")
+	clusters := splitList(o.text("c"))
 	if o.has("b") {
 		config, err := s.ConfigAt(o.text("b"), protocol.GetBrokerConfig)
 		if err != nil {
 			return nil, nil, errors.New(adminclient.ReasonOf(err))
 		}
-		cluster = config["brokerClusterName"]
+		clusters = []string{config["brokerClusterName"]}
 	}
 	info, err := s.Clusters()
 	if err != nil {
 		return nil, nil, errors.New(adminclient.ReasonOf(err))
 	}
-	names, exists := info.ClusterAddrTable[cluster]
-	if !exists {
-		return nil, nil, fmt.Errorf("no Broker of the cluster %s is registered; the clusters are %s", cluster, slices.Sorted(maps.Keys(info.ClusterAddrTable)))
+	if len(clusters) == 0 {
+		return nil, nil, errors.New("-c needs the name of a cluster")
 	}
-	known, err := doctor.KnownGroups(s.Admin, cluster)
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(names, known)))) {
+	var names []string
+	for _, cluster := range clusters {
+		registered, exists := info.ClusterAddrTable[cluster]
+		if !exists {
+			return nil, nil, fmt.Errorf("no Broker of the cluster %s is registered; the clusters are %s", cluster, slices.Sorted(maps.Keys(info.ClusterAddrTable)))
+		}
+		known, failed := doctor.KnownGroups(s.Admin, cluster)
+		names, err = slices.Concat(names, registered, known), errors.Join(err, failed)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		addr := info.BrokerAddrTable[name].BrokerAddrs[adminclient.MasterID]
 		if addr == "" {
 			err = errors.Join(err, errNoMaster(name))

@@ -82,7 +82,8 @@ func TestBacklogOnOneMasterKeepsAllFromDeclaring(t *testing.T) {
 		require.Contains(t, c.expect(0, "namespaceList -b 10.0.0.1:10911 --namespace prod"), "Topics: orders\n", "a has had no client of prod")
 		require.Equal(t, protocol.NoPermission, c.sendAs(a, "test", "orders").Code)
 		require.Equal(t, "orders\n", c.expect(0, "topicList --namespace prod"))
-		c.expect(0, declareProd+" --force")
+		require.Contains(t, c.expect(0, declareProd+" --force --dry-run"), "Topics to create: prod%orders\nGroups to create: prod%billing\n")
+		require.Contains(t, c.expect(0, declareProd+" --force"), "Topics created: prod%orders\nGroups created: prod%billing\n")
 		require.Equal(t, []string{"prod declared"}, c.states())
 	})
 }
@@ -141,5 +142,45 @@ func TestNamespacesInAResourcesFileComeFirstAndAreExported(t *testing.T) {
 		c.declare("namespaces: [{name: prod, adopt: true, groups: [g]}]")
 		require.Contains(t, c.expect(0, "resources apply -f FILE"), "b: update namespace prod: adopt the groups g\n")
 		require.Contains(t, c.expect(0, "namespaceList --namespace prod"), "Topics: T\nGroups: g\n")
+	})
+}
+
+func TestANamespaceChangesInAllItsClustersTogether(t *testing.T) {
+	withDeclaredCluster(t, func(t *testing.T, c *declaredCluster) {
+		c.master("a", "10.0.0.1")
+		other := c.masterIn("Other", "o", "10.0.0.2")
+		c.expect(0, "updateTopic -c Other -t orders")
+		require.Zero(t, c.sendAs(other, "prod", "orders").Code)
+		c.declare("namespaces: [{name: prod}]")
+		for _, line := range []string{declareProd, "resources apply -c DefaultCluster -f FILE"} {
+			require.Regexp(t, "(?s)prod is undeclared in the cluster Other.*Nothing was changed", c.expect(1, line))
+		}
+		c.expect(0, "updateNamespace -c DefaultCluster --namespace test")
+		const both = " -c DefaultCluster,Other --namespace prod"
+		require.Contains(t, c.expect(1, "updateNamespace"+both), "1 unconsumed messages")
+		c.expect(0, "updateNamespace --force"+both)
+		require.Contains(t, c.expect(1, "deleteNamespace -c DefaultCluster --namespace prod"), "prod is declared in the cluster Other")
+		c.expect(0, "deleteNamespace"+both)
+	})
+}
+
+func TestANamespaceIsNotDeletedWhileAMasterIsDown(t *testing.T) {
+	withDeclaredCluster(t, func(t *testing.T, c *declaredCluster) {
+		c.master("a", "10.0.0.1")
+		c.expect(0, declareProd)
+		c.register("d", 0, "down:10911")
+		const deleteProd = "deleteNamespace -c DefaultCluster --namespace prod --force"
+		require.Regexp(t, "(?s)down:10911.*Nothing was changed", c.expect(1, deleteProd))
+		time.Sleep(3 * time.Minute) // in virtual time, until the NameServer has dropped its registration
+		require.Regexp(t, "(?s)d has no master.*Nothing was changed", c.expect(1, deleteProd))
+	})
+}
+
+func TestAPartialDeclarationIsReportedToSpread(t *testing.T) {
+	withDeclaredCluster(t, func(t *testing.T, c *declaredCluster) {
+		c.master("a", "10.0.0.1")
+		c.master("b", "10.0.0.2")
+		c.rejectsChange.Store(true)
+		require.Contains(t, c.expect(1, declareProd), "The other masters of the cluster take over the declaration")
 	})
 }

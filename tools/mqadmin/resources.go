@@ -54,6 +54,7 @@ type resourcesSession struct {
 	minGroups uint64
 
 	attempt adminclient.Admin // a new copy for each attempt, because an Admin skips the NameServers that have failed
+	addrs   []string          // of this attempt's masters
 	slaves  []string          // the addresses of this attempt's slaves
 	changes []resources.Change
 }
@@ -68,7 +69,7 @@ func runResources(s *session, o parsedOptions) error {
 		return err
 	}
 	for reported := ""; ; {
-		r.attempt, r.slaves = s.Admin, nil
+		r.attempt, r.addrs, r.slaves = s.Admin, nil, nil
 		r.attempt.Timeout, r.attempt.Fail = resourcesTimeout, s.warn
 		err := action()
 		if err == nil || adminclient.CodeOf(err) == protocol.InvalidParameter || s.Clock.Since(s.started) >= r.wait {
@@ -141,7 +142,7 @@ func (r *resourcesSession) masters() (masters []*resources.Broker, err error) {
 			err = errors.Join(err, errNoMaster(name))
 			continue
 		}
-		r.slaves = append(r.slaves, slavesOf(info, name)...)
+		r.addrs, r.slaves = append(r.addrs, addr), append(r.slaves, slavesOf(info, name)...)
 		masters = append(masters, &resources.Broker{Cluster: cluster, Name: name, Call: func(req *protocol.Command) (*protocol.Command, error) {
 			return r.attempt.CallBroker(addr, req)
 		}})
@@ -263,6 +264,11 @@ func (r *resourcesSession) checkNamespaces(changes []resources.Change, incomplet
 	for _, c := range changes {
 		if c.Kind == resources.KindNamespace && c.Action == resources.Keep {
 			err = errors.Join(err, fmt.Errorf("%s: the namespace %s cannot be declared: %s", c.Broker, c.Name, c.Detail))
+		}
+	}
+	for _, n := range r.file.Namespaces {
+		if err == nil && slices.ContainsFunc(changes, func(c resources.Change) bool { return c.Kind == resources.KindNamespace && c.Name == n.Name }) {
+			err = r.attempt.CheckOtherClusters(r.addrs, n.Name, n.Adopt == nil || !*n.Adopt)
 		}
 	}
 	return err

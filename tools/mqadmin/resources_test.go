@@ -42,6 +42,8 @@ type declaredCluster struct {
 	file     string
 	rejected atomic.Int32 // a request code that the Broker b rejects
 	lookups  atomic.Int32 // the queries for the consumer groups of a topic, which take 100 ms each
+
+	rejectsChange atomic.Bool // the Broker b accepts only the dry run of a declaration
 }
 
 func withDeclaredCluster(t *testing.T, test func(t *testing.T, c *declaredCluster)) {
@@ -58,7 +60,12 @@ func (c *declaredCluster) declare(text string) {
 }
 
 func (c *declaredCluster) master(name, ip string) *broker.Broker {
+	return c.masterIn("DefaultCluster", name, ip)
+}
+
+func (c *declaredCluster) masterIn(cluster, name, ip string) *broker.Broker {
 	cfg := broker.DefaultConfig()
+	cfg.BrokerClusterName = cluster
 	cfg.BrokerName, cfg.BrokerIP1, cfg.BindAddress, cfg.NamesrvAddr, cfg.StorePathRootDir = name, ip, ip, nsAddr, "/store"
 	cfg.TimerWheelEnable, cfg.MaxHashSlotNum, cfg.MaxIndexNum = false, 100, 1000
 	b, err := broker.New(cfg, broker.Deps{FS: vfs.NewMem(), Log: zerolog.Nop(), Listen: c.network.Listen, Dial: c.network.Dial, Host: broker.Host{Name: name, IP: ip},
@@ -67,7 +74,8 @@ func (c *declaredCluster) master(name, ip string) *broker.Broker {
 				c.lookups.Add(1)
 				time.Sleep(100 * time.Millisecond)
 			}
-			if name == "b" && call.Request().Code == c.rejected.Load() {
+			dryRun, _ := call.Request().Field("dryRun")
+			if name == "b" && (call.Request().Code == c.rejected.Load() || (c.rejectsChange.Load() && dryRun == "false")) {
 				return protocol.Errorf(protocol.SystemError, "the disk is full")
 			}
 			return nil

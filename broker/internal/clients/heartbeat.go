@@ -154,9 +154,10 @@ func dropUnnamed(heartbeat *protocol.Heartbeat) {
 
 func (m *Manager) clientOf(c *remoting.Call, clientID string) Client {
 	relayed, proxied := clientrelay.PathOf(c.Request())
+	ns, _ := c.Request().Field("ns")
 	return Client{
 		Peer: c.Peer(), ClientID: clientID, LastSeenMs: m.nowMs(), User: c.User(), Origin: c.Origin(), Exempt: c.Exempt(),
-		Language: c.Request().Language, Version: c.Request().Version, Relayed: relayed, Proxied: proxied,
+		Language: c.Request().Language, Version: c.Request().Version, Relayed: relayed, Proxied: proxied, Namespace: strings.Clone(ns),
 	}
 }
 

@@ -31,6 +31,8 @@ type Client struct {
 	User, Origin string
 	Exempt       bool
 
+	Namespace string // of the last heartbeat
+
 	// Relayed marks a slave's connection for a client with an outdated topic route. The client may have others too.
 	Relayed bool
 	// Proxied marks a connection that a rocketd Proxy or slave has opened for the client.

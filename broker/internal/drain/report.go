@@ -70,11 +70,12 @@ type count struct {
 	stored   map[string]int64                // see DrainReport.Stored
 	pulled   map[string][]pulledQueue        // by broadcasting group
 	unlisted bool                            // the archive may have messages before the min offsets
+	complete bool                            // maxReads and maxEntries do not apply
 }
 
 // Report counts the remaining messages. On a sealed Broker it waits up to queryTimeout for broadcasting consumers.
 func (s *Service) Report(ctx context.Context) *diagnostics.DrainReport {
-	c := count{Service: s, Sources: s.sources, entries: map[diagnostics.Remaining]int64{}, stored: map[string]int64{}, pulled: map[string][]pulledQueue{}}
+	c := s.newCount()
 	r := &diagnostics.DrainReport{BrokerName: s.BrokerName, State: s.State(), LogEnd: c.Store.Marks().Appended}
 	for addr, ms := range c.FailingMs() {
 		if ms > 0 {
@@ -86,6 +87,27 @@ func (s *Service) Report(ctx context.Context) *diagnostics.DrainReport {
 	quiet := s.quiet.Load()
 	r.QuietMs, r.LastSendTopic = s.Clock.Since(quiet.since).Milliseconds(), quiet.lastTopic
 
+	c.all()
+	if r.State == diagnostics.Sealed {
+		c.broadcasters(ctx)
+	}
+	r.Readers, r.Stored, r.Remaining = c.readers(), c.stored, c.remaining()
+	return r
+}
+
+// AllRemaining is Report's Remaining without its limits. It reads every delayed and half message to find its topic.
+func (s *Service) AllRemaining() []diagnostics.Remaining {
+	c := s.newCount()
+	c.complete = true
+	c.all()
+	return c.remaining()
+}
+
+func (s *Service) newCount() *count {
+	return &count{Service: s, Sources: s.sources, entries: map[diagnostics.Remaining]int64{}, stored: map[string]int64{}, pulled: map[string][]pulledQueue{}}
+}
+
+func (c *count) all() {
 	c.add(diagnostics.KindSend, "", "", int64(c.SendsInProgress()))
 	c.unlisted = !c.ArchiveKnown()
 	c.findGroups()
@@ -96,18 +118,18 @@ func (s *Service) Report(ctx context.Context) *diagnostics.DrainReport {
 		}
 	}
 	c.lightQueues()
-	if r.State == diagnostics.Sealed {
-		c.broadcasters(ctx)
-	}
-	r.Readers, r.Stored = c.readers(), c.stored
+}
+
+// remaining returns the entries, the largest first.
+func (c *count) remaining() (all []diagnostics.Remaining) {
 	for entry, n := range c.entries {
 		entry.Count = n
-		r.Remaining = append(r.Remaining, entry)
+		all = append(all, entry)
 	}
-	slices.SortFunc(r.Remaining, func(a, b diagnostics.Remaining) int {
+	slices.SortFunc(all, func(a, b diagnostics.Remaining) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group))
 	})
-	return r
+	return all
 }
 
 // Readers reports only the consumer groups of each topic, for the drain of another replica group.
@@ -136,7 +158,7 @@ func (c *count) add(kind, topic, group string, n int64) {
 		return
 	}
 	key := diagnostics.Remaining{Kind: kind, Topic: topic, Group: group}
-	if c.entries[key] == 0 && len(c.entries) >= maxEntries {
+	if c.entries[key] == 0 && len(c.entries) >= maxEntries && !c.complete {
 		key = diagnostics.Remaining{Kind: kind}
 	}
 	c.entries[key] += n
@@ -185,13 +207,17 @@ func (c *count) findGroups() {
 // timer counts scheduled messages and POP records. It relies on the wheel being empty, not on the wheel's total, in which
 // a repeated recall can offset another message.
 func (c *count) timer() {
+	first, end, _ := c.Store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 	if c.Timer == nil {
-		first, end, _ := c.Store.QueueRangeWithUnconfirmed(message.TimerTopic, 0)
 		c.add(diagnostics.KindScheduled, message.TimerTopic, "", end-first)
 		return
 	}
 	state := c.Timer.State()
 	unknown, known := state.Unentered, int64(0)
+	if c.complete {
+		c.waiting(diagnostics.KindScheduled, message.TimerTopic, 0, max(end-unknown, first), end)
+		unknown = 0
+	}
 	if state.DueMs != 0 {
 		for _, t := range c.Timer.Topics() {
 			if t.Topic == "" {
@@ -268,7 +294,7 @@ func (c *count) isLiteParent(name string) bool {
 
 // waiting counts the messages of a system queue under their real topics.
 func (c *count) waiting(kind, topic string, id int32, from, end int64) {
-	for last := min(end, from+maxReads); from < last; from++ {
+	for last := from + maxReads; from < end && (from < last || c.complete); from++ {
 		target := topic
 		if phyOffset, _, _, ok := c.Store.TagsCodeAt(topic, id, from); ok {
 			if m, err := c.Store.Message(phyOffset); err == nil {

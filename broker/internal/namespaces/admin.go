@@ -2,19 +2,17 @@
 
 // admin.go: UPDATE_NAMESPACE(9476), DELETE_NAMESPACE(9477) and GET_NAMESPACES(9478). Java has no equivalent.
 // Outcomes: Success, also for a repeated request; InvalidParameter for invalid names, a name that another namespace owns, and
-// unconsumed messages that the change would hide; ServiceNotAvailable on a slave.
+// unconsumed messages that the change would hide or release; ServiceNotAvailable on a slave.
 
 package namespaces
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -30,6 +28,12 @@ func (r *Registry) Get(_ context.Context, c *remoting.Call, _ *protocol.Empty) (
 	if len(c.Request().Body) > 0 {
 		return nil, r.serveQuery(c)
 	}
+	if known, polls := c.Request().Field(namespace.VersionField); polls {
+		if table := r.versionedTable(); table.Version != known {
+			return nil, c.SetJSONBody(table)
+		}
+		return nil, nil
+	}
 	return nil, c.SetJSONBody(r.Table())
 }
 
@@ -40,24 +44,28 @@ func (r *Registry) Update(ctx context.Context, c *remoting.Call, h *protocol.Upd
 	if err = cmp.Or(err, r.deps.CheckMaster()); err != nil {
 		return nil, err
 	}
-	switch {
-	case h.Force || h.Adopt != r.Qualifies(ns): // the clients keep their names
-	case h.Adopt:
-		err = r.checkBacklog(ctx, ns, "")
-	default:
-		err = r.checkBacklog(ctx, ns, "keep the plain names with "+r.updateCommand(ns)+" --adopt, ")
+	if !h.Force && h.Adopt == r.Qualifies(ns) { // its clients get other names
+		alternative := ""
+		if !h.Adopt {
+			alternative = "keep the plain names with " + r.updateCommand(ns) + " --adopt, "
+		}
+		if err := r.backlogOf(ns, r.Qualifies(ns)).hiddenError(ns, alternative); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
+	var result namespace.Declaration
+	if !h.Adopt && !r.Qualifies(ns) {
+		if result.CreatedTopics, result.CreatedGroups, err = r.copySettings(ns, h.DryRun); err != nil {
+			return nil, err
+		}
 	}
-	info, err := r.declare(ns, listed, h)
-	if err != nil {
+	if result.NamespaceInfo, err = r.declare(ns, listed, h); err != nil {
 		return nil, err
 	}
 	if !h.DryRun {
 		r.deps.Announce(ctx)
 	}
-	return nil, c.SetJSONBody(info)
+	return nil, c.SetJSONBody(result)
 }
 
 // listedNames validates a request, and returns the names that it adopts explicitly.
@@ -128,8 +136,12 @@ func (r *Registry) Delete(ctx context.Context, _ *remoting.Call, h *protocol.Del
 		return nil, protocol.Errorf(protocol.InvalidParameter, "a namespace has from 1 to %d bytes, not %d", maxNamespaceBytes, len(h.Name))
 	}
 	err := r.deps.CheckMaster()
-	if err == nil && !h.Force && r.Qualifies(h.Name) {
-		err = r.checkBacklog(ctx, h.Name, "")
+	switch {
+	case err != nil || h.Force:
+	case r.Qualifies(h.Name):
+		err = r.backlogOf(h.Name, true).hiddenError(h.Name, "")
+	default:
+		err = r.backlogOf(h.Name, false).releasedError(h.Name)
 	}
 	if err != nil || h.DryRun {
 		return nil, err
@@ -188,32 +200,4 @@ func (r *Registry) setMarker(ns, marker string) error {
 		}
 	}
 	return r.deps.Topics.Delete(removed...)
-}
-
-// checkBacklog fails if the clients of a namespace have messages to consume under the names that they use now. Dead letters do not
-// count, because operators read them under their stored names.
-func (r *Registry) checkBacklog(ctx context.Context, ns, alternative string) error {
-	const maxNames = 3
-	qualified := r.Qualifies(ns)
-	var total int64
-	var names []string
-	for _, left := range r.deps.Remaining(ctx) {
-		res := resource{protocol.ResourceGroup, left.Group}
-		if left.Group == "" || (!qualified && r.useOf(res).hasUnknownUsers()) {
-			res, _ = r.ownedAs(protocol.ResourceTopic, left.Topic)
-		}
-		inUse := (qualified && namespace.Of(res.name) == ns) || (!qualified && r.useOf(res).isOf(ns))
-		if !inUse || left.Kind == diagnostics.KindDeadLetter || left.Kind == diagnostics.KindReserved {
-			continue
-		}
-		if total += left.Count; !slices.Contains(names, res.String()) && len(names) < maxNames {
-			names = append(names, res.String())
-		}
-	}
-	if total == 0 {
-		return nil
-	}
-	remark := fmt.Sprintf("the clients of the namespace %s would no longer see %d unconsumed messages, such as those of the %s. ",
-		ns, total, strings.Join(names, ", the "))
-	return protocol.Errorf(protocol.InvalidParameter, "%sWait until they are consumed, %sor leave them behind with --force", remark, alternative)
 }

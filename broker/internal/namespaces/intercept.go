@@ -79,12 +79,12 @@ func (r *Registry) check(ns string, needs []protocol.Need) (unrecorded []resourc
 		}
 		res, ownable := r.ownedAs(need.Resource, need.Name)
 		u := r.useOf(res)
-		switch {
-		case within != "" && (u == nil || r.isDeclared(within)): // before the upgrade, a client could have both kinds of namespace
+		switch owner := r.effectiveOwner(res); {
+		case r.isDeclared(within): // any other name with a % is a plain one
 			return nil, rejection("the %s belongs to the namespace %s, so a client of the namespace %s cannot use it", res, within, ns)
 		case !ownable:
-		case u != nil && u.Owner != "" && u.Owner != ns:
-			return nil, r.ownedError(res, u.Owner, ns)
+		case owner != "" && owner != ns:
+			return nil, r.ownedError(res, owner, ns)
 		case u.isOf(ns):
 			if _, waits := r.unreplicated.Load(res); waits {
 				unrecorded = append(unrecorded, res)
@@ -96,6 +96,15 @@ func (r *Registry) check(ns string, needs []protocol.Need) (unrecorded []resourc
 		}
 	}
 	return unrecorded, nil
+}
+
+// effectiveOwner also finds the owner of a POP retry topic, which counts as a group.
+func (r *Registry) effectiveOwner(res resource) string {
+	owner, _ := r.OwnerOf(res.kind, res.name)
+	if owner == "" && res.kind == protocol.ResourceGroup {
+		owner, _ = namespace.PopRetryOwner(res.name, r.OwnerOf)
+	}
+	return owner
 }
 
 // ownedAs returns the topic or group whose owner also owns a name. ok is false for the names that all namespaces share, for invalid

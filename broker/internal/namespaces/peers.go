@@ -118,18 +118,46 @@ func (r *Registry) Learn(markers []string) error {
 	if len(markers) == 0 || r.deps.CheckMaster() != nil {
 		return nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	for _, marker := range markers {
-		ns, adopted := namespace.ParseMarker(marker)
-		if ns == "" || r.Qualifies(ns) || (adopted && r.isAdopted(ns)) || r.wasJustRemoved(marker) {
-			continue
-		}
-		if err := r.setMarker(ns, markerName(ns, adopted)); err != nil {
+		if err := r.learn(marker); err != nil {
 			return err
 		}
-		r.deps.Log.Info().Str("namespace", ns).Bool("adopted", adopted).Msg("this master has taken over the declaration of a namespace from its cluster")
-		r.deps.TopicsChanged()
+	}
+	return nil
+}
+
+// learn cannot reject a declaration that hides messages, because the NameServers already route to the stored names.
+func (r *Registry) learn(marker string) error {
+	ns, adopted := namespace.ParseMarker(marker)
+	isNews := func() bool {
+		return ns != "" && !r.Qualifies(ns) && (!adopted || !r.isAdopted(ns)) && !r.wasJustRemoved(marker)
+	}
+	if !isNews() {
+		return nil
+	}
+	if !adopted {
+		if _, _, err := r.copySettings(ns, false); err != nil {
+			return err
+		}
+	}
+	var err error
+	r.mu.Lock()
+	news := isNews()
+	if news {
+		err = r.setMarker(ns, marker)
+	}
+	r.mu.Unlock()
+	if !news || err != nil {
+		return err
+	}
+	r.deps.Log.Info().Str("namespace", ns).Bool("adopted", adopted).Msg("this master has taken over the declaration of a namespace from its cluster")
+	r.deps.TopicsChanged()
+	if adopted {
+		return nil
+	}
+	if left := r.backlogOf(ns, false); !left.isEmpty() {
+		r.deps.Log.Warn().Str("namespace", ns).Stringer("backlog", left).
+			Msg("the declaration of a namespace hides messages under plain names from its clients; consume them with a client that has no namespace")
 	}
 	return nil
 }

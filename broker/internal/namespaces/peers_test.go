@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jonboulle/clockwork"
@@ -14,6 +15,7 @@ import (
 
 	"rocketd/internal/base/jsontable"
 	"rocketd/internal/base/vfs"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -113,6 +115,42 @@ func TestClientsCannotFillTheTable(t *testing.T) {
 	m.owned = maxOwned - 1
 	m.expect(protocol.Success, "prod", "last")
 	m.expect(protocol.NoPermission, "prod", "beyond")
-	require.NoError(t, m.Release(protocol.ResourceTopic, "last"))
+	require.NoError(t, m.Release(protocol.ResourceTopic, "last", nil))
 	m.expect(protocol.Success, "prod", "beyond")
+}
+
+func TestAMasterLogsTheMessagesThatALearnedDeclarationHides(t *testing.T) {
+	var log strings.Builder
+	m := newMaster(t)
+	m.deps.Log = zerolog.New(&log)
+	m.deps.Remaining = func() []diagnostics.Remaining {
+		return []diagnostics.Remaining{{Kind: diagnostics.KindUnconsumed, Topic: "orders", Count: 2}}
+	}
+	m.expect(protocol.Success, "prod", "orders")
+	require.NoError(t, m.Learn([]string{"rmq_sys_NAMESPACE_prod"}))
+	require.Contains(t, log.String(), "2 unconsumed messages, such as those of the topic orders")
+}
+
+func TestScheduledMessagesOfUnknownTopicsCountForEveryNamespaceInUse(t *testing.T) {
+	m := newMaster(t)
+	m.deps.Remaining = func() []diagnostics.Remaining {
+		return []diagnostics.Remaining{{Kind: diagnostics.KindScheduled, Topic: message.TimerTopic, Count: 3}}
+	}
+	m.expect(protocol.Success, "prod", "orders")
+	require.ErrorContains(t, m.backlogOf("prod", false).hiddenError("prod", ""), "up to 3 scheduled messages")
+	require.True(t, m.backlogOf("new", false).isEmpty())
+}
+
+func TestANameWithAPercentSignPassesWithoutARecord(t *testing.T) {
+	m := newMaster(t)
+	m.expect(protocol.Success, "prod", "%LMQ%home%room1")
+	require.NoError(t, m.FollowOlderMaster())
+	m.expect(protocol.Success, "prod", "team%orders")
+}
+
+func TestTheTransactionsOfAPreexistingTopicAreThoseOfItsUsers(t *testing.T) {
+	m := newMaster(t, "old")
+	require.False(t, m.IsForeign("test", "old"), "any client may have begun one before the upgrade")
+	m.expect(protocol.Success, "prod", "old")
+	require.Equal(t, []bool{false, false, true}, []bool{m.IsForeign("prod", "old"), m.IsForeign("", "old"), m.IsForeign("test", "old")})
 }

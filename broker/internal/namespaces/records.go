@@ -103,6 +103,16 @@ func (r *Registry) usesInOrder() iter.Seq2[resource, *use] {
 	}
 }
 
+// namesOf returns the plain names that a namespace owns or uses.
+func (r *Registry) namesOf(ns string) (names []resource) {
+	for res, u := range r.usesInOrder() {
+		if u.isOf(ns) {
+			names = append(names, res)
+		}
+	}
+	return names
+}
+
 // put saves changes, together with other records. A nil use removes the name. The caller holds mu.
 func (r *Registry) put(changes map[resource]*use, others ...*record) error {
 	changed, owned := map[string]*record{}, r.owned
@@ -176,23 +186,32 @@ func (r *Registry) countOwned() {
 	}
 }
 
-// Release removes the owner of a deleted topic or group. A deleted group keeps its owner while its retry topic or dead-letter queue
-// has messages, which a new group of that name could read.
-func (r *Registry) Release(kind protocol.Resource, name string) error {
+// Release removes the owner of a deleted topic or group. A deleted group keeps its owner while a new group of that name could get its
+// messages: while it has dead letters or a retry topic, for which retries may be waiting. popTopics returns the topics for which a group
+// may have POP retry topics.
+func (r *Registry) Release(kind protocol.Resource, name string, popTopics func(group string) []string) error {
 	if kind == protocol.ResourceTopic && (message.IsRetryTopic(name) || message.IsDLQTopic(name)) {
 		kind, name = protocol.ResourceGroup, strings.TrimPrefix(strings.TrimPrefix(name, message.RetryPrefix), message.DLQPrefix)
 	}
-	if kind == protocol.ResourceGroup {
-		if _, exists := r.deps.Groups.Get(name); exists || r.deps.HasMessages(message.RetryTopic(name)) || r.deps.HasMessages(message.DLQTopic(name)) {
-			return nil
-		}
+	res := resource{kind, name}
+	if r.useOf(res) == nil || (kind == protocol.ResourceGroup && r.groupRemains(name, popTopics)) {
+		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if res := (resource{kind, name}); r.useOf(res) != nil {
-		return r.put(map[resource]*use{res: nil})
+	return r.put(map[resource]*use{res: nil})
+}
+
+func (r *Registry) groupRemains(group string, popTopics func(group string) []string) bool {
+	remains := func(topic string) bool {
+		_, exists := r.deps.Topics.Get(topic)
+		return exists || r.deps.HasMessages(topic)
 	}
-	return nil
+	_, exists := r.deps.Groups.Get(group)
+	return exists || remains(message.RetryTopic(group)) || r.deps.HasMessages(message.DLQTopic(group)) ||
+		slices.ContainsFunc(popTopics(group), func(topic string) bool {
+			return remains(message.PopRetryTopic(topic, group)) || remains(message.PopRetryTopicV2(topic, group))
+		})
 }
 
 // Load reads namespaces.json.

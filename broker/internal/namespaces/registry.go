@@ -37,7 +37,11 @@ type Deps struct {
 
 	IsSystemTopic func(topic string) bool
 	HasMessages   func(topic string) bool
-	Remaining     func(ctx context.Context) []diagnostics.Remaining // the messages that are still to be consumed
+	Remaining     func() []diagnostics.Remaining // the messages that are still to be consumed
+
+	Modes        func() *metadata.RequestModes
+	CreateTopics func([]*protocol.TopicConfig) error // does not announce them
+	CreateGroups func([]*protocol.GroupConfig) error
 
 	IsMaster      func() bool
 	CheckMaster   func() error                    // fails unless this is a master that accepts changes
@@ -53,7 +57,7 @@ type Deps struct {
 type Registry struct {
 	deps     Deps
 	warnings zerolog.Logger // sampled
-	cached   atomic.Pointer[cachedTable]
+	cached   atomic.Pointer[namespace.VersionedTable]
 	claims   singleflight.Group
 
 	// unreplicated has the names whose new owner a failover could still lose. Their requests wait.
@@ -102,20 +106,33 @@ func (r *Registry) OwnerOf(kind protocol.Resource, plainName string) (ns string,
 	return u.Owner, r.isAdopted(u.Owner)
 }
 
-type cachedTable struct {
-	version string
-	table   protocol.NamespaceTable
+// IsForeign reports whether the messages of a stored topic cannot be from the clients of a namespace, which may be "".
+func (r *Registry) IsForeign(ns, topic string) bool {
+	if ns == "" || namespace.Of(topic) == ns {
+		return false
+	}
+	res, ownable := r.ownedAs(protocol.ResourceTopic, topic)
+	u := r.useOf(res)
+	switch {
+	case !ownable || u.isOf(ns) || u.hasUnknownUsers():
+		return false
+	case u == nil:
+		return r.isUpgraded()
+	}
+	return u.Owner != "" || len(u.Users) < maxUsers
 }
 
 // Table lists the namespaces that are declared or in use. The result is cached until a change, and must not be modified.
-func (r *Registry) Table() protocol.NamespaceTable {
-	version := r.records.Mark() + " " + r.deps.Topics.Records.Mark()
+func (r *Registry) Table() protocol.NamespaceTable { return r.versionedTable().NamespaceTable }
+
+func (r *Registry) versionedTable() *namespace.VersionedTable {
+	version := r.records.Mark() + "/" + r.deps.Topics.Records.Mark()
 	cached := r.cached.Load()
-	if cached == nil || cached.version != version {
-		cached = &cachedTable{version, r.buildTable()}
+	if cached == nil || cached.Version != version {
+		cached = &namespace.VersionedTable{NamespaceTable: r.buildTable(), Version: version}
 		r.cached.Store(cached)
 	}
-	return cached.table
+	return cached
 }
 
 func (r *Registry) buildTable() protocol.NamespaceTable {

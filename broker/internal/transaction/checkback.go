@@ -46,7 +46,8 @@ type CheckRecorder interface {
 type CheckSenderDeps struct {
 	BrokerName string
 	Producers  *clients.Producers
-	Guard      func() *auth.Guard // returns nil without access control
+	Guard      func() *auth.Guard          // returns nil without access control
+	IsForeign  func(ns, topic string) bool // the clients of the namespace have not sent to the topic
 	Limits     func() Limits
 	Recorder   CheckRecorder
 	Clock      clockwork.Clock
@@ -73,9 +74,9 @@ func (s *CheckSender) Send(ctx context.Context, half *message.Message, number in
 		s.deps.Log.Error().Err(err).Str("group", group).Msg("failed to build the transaction check-back for a half message")
 		return true
 	}
-	members := s.deps.Producers.Channels(group)
+	topic, _ := half.Property(message.PropRealTopic)
+	members := slices.DeleteFunc(s.deps.Producers.Channels(group), func(c clients.Client) bool { return s.deps.IsForeign(c.Namespace, topic) })
 	if guard := s.deps.Guard(); guard != nil {
-		topic, _ := half.Property(message.PropRealTopic)
 		members = slices.DeleteFunc(members, func(c clients.Client) bool { return !c.Exempt && !guard.MayDecide(c.User, c.Origin, topic) })
 	}
 	s.deps.Recorder.Checked(s.deps.Clock.Now(), half, len(members) > 0)

@@ -30,10 +30,10 @@ func Validate(ns string) error {
 	return nil
 }
 
-// IsShared reports whether a topic or group belongs to the servers or to the client library, and so to no namespace.
+// IsShared reports whether a topic or group belongs to the servers or to the client library, and so to no namespace. A
+// cluster's reply topic is shared too, but its name does not tell it from an application's ORDER_REPLY_TOPIC.
 func IsShared(name string) bool {
-	return message.IsSystemTopic(name) || message.IsSystemGroup(name) || name == message.ClientInnerProducer ||
-		(strings.HasSuffix(name, message.ReplyTopicSuffix) && !strings.Contains(name, Separator))
+	return message.IsSystemTopic(name) || message.IsSystemGroup(name) || name == message.ClientInnerProducer
 }
 
 // prefixes precede the namespace in the names of retry topics, dead-letter queues and light queues.

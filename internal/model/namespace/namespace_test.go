@@ -11,6 +11,7 @@ func TestStoredNamesAreThoseOfClientSideNamespaces(t *testing.T) {
 	for name, stored := range map[string]string{
 		"orders": "prod%orders", "%RETRY%billing": "%RETRY%prod%billing", "%DLQ%billing": "%DLQ%prod%billing",
 		"%LMQ%$chat$room": "%LMQ%$prod%chat$room", "%LMQ%device": "%LMQ%prod%device", "test%orders": "prod%test%orders",
+		"ORDER_REPLY_TOPIC": "prod%ORDER_REPLY_TOPIC",
 	} {
 		if got := Qualify("prod", name); got != stored || Qualify("prod", stored) != stored {
 			t.Errorf("%s is stored as %s, want %s", name, got, stored)
@@ -22,7 +23,7 @@ func TestStoredNamesAreThoseOfClientSideNamespaces(t *testing.T) {
 }
 
 func TestSharedNamesHaveNoNamespace(t *testing.T) {
-	for _, name := range []string{"", "TBW102", "RMQ_SYS_TRACE_TOPIC", "DefaultCluster_REPLY_TOPIC", "CLIENT_INNER_PRODUCER", "%RETRY%TOOLS_CONSUMER"} {
+	for _, name := range []string{"", "TBW102", "RMQ_SYS_TRACE_TOPIC", "CLIENT_INNER_PRODUCER", "%RETRY%TOOLS_CONSUMER"} {
 		if got := Qualify("prod", name); got != name || Of(name) != "" {
 			t.Errorf("%s is stored as %s, in the namespace %q", name, got, Of(name))
 		}

@@ -16,7 +16,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"golang.org/x/sync/errgroup"
 
+	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/model/namespace"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )
@@ -35,6 +37,7 @@ const (
 type Namespaces struct {
 	qualified, adopted map[string]bool
 	owners             map[plainName]string
+	tables             []*namespace.VersionedTable // from which it was built
 }
 
 type plainName struct {
@@ -74,13 +77,15 @@ type namespaceCache struct {
 
 // masterNamespaces is the last table of a replica group, which stays in effect while its master is down.
 type masterNamespaces struct {
-	table *protocol.NamespaceTable // nil until a master has responded
+	table  *namespace.VersionedTable // nil until a master has responded
+	readOn uint64                    // the connection on which the version of table is valid
 
 	rejectedOn uint64 // the connection on which the master has rejected the query
 	rejectedAt time.Time
 }
 
-// Namespaces returns a recent copy. It queries the masters only on demand, so a cluster without namespaces gets no queries.
+// Namespaces returns a recent copy. It queries the masters on demand, which for a Proxy with ACL is at each poll of the accounts.
+// A master sends its table only if that has changed.
 func (cl *Cluster) Namespaces(ctx context.Context) (*Namespaces, error) {
 	return cl.namespaces.loads.get(ctx, "", cl.fetchNamespaces)
 }
@@ -116,17 +121,23 @@ func (cl *Cluster) fetchNamespaces(ctx context.Context) (*Namespaces, error) {
 	}
 	_ = queries.Wait() // the errors are in errs
 	cl.namespaces.masters = masters
-	all, known := &Namespaces{map[string]bool{}, map[string]bool{}, map[plainName]string{}}, false
+	var tables []*namespace.VersionedTable
 	for _, name := range names {
 		if table := masters[name].table; table != nil {
-			known = true
-			for i := range table.Namespaces {
-				all.add(&table.Namespaces[i])
-			}
+			tables = append(tables, table)
 		}
 	}
-	if !known {
+	if len(tables) == 0 {
 		return nil, cmp.Or(errors.Join(errs...), errors.New("no Broker is registered with the NameServers"))
+	}
+	if latest := cl.namespaces.latest.Load(); latest != nil && slices.Equal(latest.tables, tables) {
+		return latest, nil
+	}
+	all := &Namespaces{map[string]bool{}, map[string]bool{}, map[plainName]string{}, tables}
+	for _, table := range tables {
+		for i := range table.Namespaces {
+			all.add(&table.Namespaces[i])
+		}
 	}
 	cl.namespaces.latest.Store(all)
 	return all, nil
@@ -144,14 +155,24 @@ func (cl *Cluster) queryNamespaces(ctx context.Context, broker string, data prot
 	if err != nil || (conn == m.rejectedOn && wall.Since(m.rejectedAt) < rejectedQueryPause) {
 		return err
 	}
-	table, err := query[protocol.NamespaceTable](ctx, cl, addr, protocol.NewRequest[protocol.Empty](protocol.GetNamespaces, nil))
+	req, version := protocol.NewRequest[protocol.Empty](protocol.GetNamespaces, nil), "none"
+	if m.table != nil && conn == m.readOn {
+		version = m.table.Version
+	}
+	req.SetField(namespace.VersionField, version)
+	body, err := cl.Call(ctx, addr, req)
 	switch {
+	case err == nil && len(body) == 0: // unchanged
 	case err == nil:
-		m.table = table
+		table := new(namespace.VersionedTable)
+		if err := fastjson.Unmarshal(body, table); err != nil {
+			return err
+		}
+		m.table, m.readOn = table, conn
 	case rpc.Rejected(err, protocol.RequestCodeNotSupported):
-		m.table, m.rejectedOn, m.rejectedAt = new(protocol.NamespaceTable), conn, wall.Now()
+		m.table, m.rejectedOn, m.rejectedAt = new(namespace.VersionedTable), conn, wall.Now()
 	case rpc.Rejected(err, protocol.NoPermission): // Brokers with ACL also deny the requests that they do not know
-		m.table, m.rejectedOn, m.rejectedAt = cmp.Or(m.table, new(protocol.NamespaceTable)), conn, wall.Now()
+		m.table, m.rejectedOn, m.rejectedAt = cmp.Or(m.table, new(namespace.VersionedTable)), conn, wall.Now()
 		cl.cfg.Log.Warn().Err(err).Str("broker", broker).
 			Msg("the Proxy may not read a master's namespaces, so its gRPC clients cannot use declared ones: give it the credentials of a Super user")
 	default:
