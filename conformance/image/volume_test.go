@@ -21,6 +21,9 @@ func TestStoreIsInAVolumeAndPrivate(t *testing.T) {
 		s.wait(func() bool { return podman("exec", s.container(service), "test", "-e", root+"/commitlog").Run() == nil }, func() string { return s.log(service) })
 		require.Equal(t, "750", s.exec(service, "stat -c %a "+root+"/commitlog"))
 	}
+	for _, folder := range []string{"rmqstore", "DLedgerController", "jRaftController"} {
+		require.Equal(t, "/var/lib/rocketd/"+folder, s.exec("unmounted", "readlink -f /home/rocketmq/"+folder))
+	}
 	require.Contains(t, mustOutput(t, "inspect", s.container("unmounted"), "--format", "{{json .Mounts}}"), "/var/lib/rocketd")
 }
 

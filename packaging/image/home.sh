@@ -21,4 +21,8 @@ if [ -w /var/lib/rocketd ] && mounted /var/lib/rocketd && ! mounted "$HOME" && !
 	for folder in namesrv store; do
 		rmdir "$HOME/$folder" 2>/dev/null && mkdir -p "/var/lib/rocketd/$folder" && ln -s "/var/lib/rocketd/$folder" "$HOME/$folder"
 	done
+	# The directories of the DLedger and controller samples, and a controller's defaults. The image does not have them.
+	for folder in rmqstore DLedgerController jRaftController; do
+		[ -e "$HOME/$folder" ] || { mkdir -p "/var/lib/rocketd/$folder" && ln -s "/var/lib/rocketd/$folder" "$HOME/$folder"; } 2>/dev/null || :
+	done
 fi
