@@ -206,7 +206,7 @@ func (r *resourcesSession) save(path string, text []byte) error {
 		}
 		r.warn(fmt.Errorf("the previous %s is saved as %s", path, backup))
 	}
-	return os.WriteFile(path, text, 0o644)
+	return os.WriteFile(path, text, 0o640)
 }
 
 // backUpFile copies a file to the first unused name of FILE.bak, FILE.bak.2 and so on. Only the owner can read the copy,

@@ -262,6 +262,11 @@ func TestExportKeepsEachFileThatItReplaces(t *testing.T) {
 		c.master("a", "10.0.0.1")
 		require.Contains(t, c.expect(0, "resources export -f FILE"), "saved as "+c.file+".bak\n")
 		require.Empty(t, c.expect(0, "resources export -f FILE"), "an unchanged file needs no copy")
+		require.NoError(t, os.Remove(c.file))
+		c.expect(0, "resources export -f FILE")
+		info, err := os.Stat(c.file)
+		require.NoError(t, err)
+		require.Zero(t, info.Mode()&0o007, "users add passwords to a new file")
 		c.declare("# edited")
 		c.expect(0, "resources export -f FILE")
 		for suffix, want := range map[string]string{".bak": declared, ".bak.2": "# edited"} {
