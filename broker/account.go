@@ -7,17 +7,14 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/auth"
-	"rocketd/internal/auth/plain"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -182,14 +179,10 @@ func (b *Broker) newAuth(cfg *Config, accounts *auth.Accounts) *authadmin.Servic
 	if cfg.InnerAlternateCredentials != "" {
 		b.log.Warn().Msg("innerClientAuthenticationAlternateCredentials is set, so two sets of internal credentials are accepted; remove the key when the credential rotation is complete")
 	}
-	files := &plain.Files{
-		FS: b.deps.FS, Clock: b.clock, Log: b.deps.Log.With().Str("part", "access").Logger(),
-		Main:   filepath.Join(cfg.RocketmqHome, cmp.Or(cfg.ACLPlainFile, "conf/plain_acl.yml")),
-		Folder: filepath.Join(cfg.RocketmqHome, "conf", "acl"),
-	}
+	files := cfg.plainFiles(b.deps.FS, b.clock, b.deps.Log.With().Str("part", "access").Logger())
 	if cfg.usesPlainACL() { // ACL 1.0 has no request whitelists
 		internal, _ := cfg.internalCredentials()
-		g.Plain = &auth.Plain{Files: files, Inner: internal}
+		g.Plain = &auth.Plain{Files: files, Inner: internal, Trust: cfg.Trust}
 		g.Authorize, g.Unsigned, g.Unasked = true, auth.Whitelist{}, auth.Whitelist{}
 	}
 	return &authadmin.Service{

@@ -8,8 +8,13 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/jonboulle/clockwork"
+	"github.com/rs/zerolog"
+
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/auth"
 	"rocketd/internal/auth/innerlink"
+	"rocketd/internal/base/vfs"
 	"rocketd/internal/raft/election"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -17,6 +22,17 @@ import (
 
 func (c *Config) enforcesACL() bool {
 	return (c.AuthenticationEnabled || c.ACLEnable) && !c.AuthenticationDryRun
+}
+
+// MustAuthenticate reports whether the HA port admits the slave at remote only with credentials or a certificate. It reads
+// the ACL 1.0 files, and is for `migrate check`.
+func (c *Config) MustAuthenticate(remote netip.AddrPort) bool {
+	listed, _ := remoting.ParseNetworks("", c.InnerLinkPlainAddresses) // the start reports the error
+	if !c.InnerConfig.Protects(c.enforcesACL() || c.AuthenticatesClients()) || listed.Has(remote.Addr()) {
+		return false
+	}
+	acl := auth.Plain{Files: c.plainFiles(vfs.OS, clockwork.NewRealClock(), zerolog.Nop()), Trust: c.Trust}
+	return !c.usesPlainACL() || acl.Load() != nil || !acl.IsWhitelisted(remote.String(), "")
 }
 
 // slaveGuard decides who may replicate from a Broker.
@@ -31,7 +47,9 @@ func (g slaveGuard) newLinks(cfg *Config) (*innerlink.Links, error) {
 	}
 	links.AcceptAlternate(b.limits.Alternate)
 	links.RecordRejections(b.deps.rejections)
-	links.Protect(innerlink.MainPort{ACL: cfg.enforcesACL(), Trust: cfg.Trust, Clock: b.clock, LookupHost: b.deps.LookupHost})
+	links.Protect(innerlink.MainPort{
+		ACL: cfg.enforcesACL(), Trust: cfg.Trust, Authenticated: cfg.Authenticated, Clock: b.clock, LookupHost: b.deps.LookupHost,
+	})
 	return links.ForSlaves(b.deps.admissions, g.isWhitelisted,
 		func(context.Context) []string { return b.replication.BrokerVoters() },
 		func(ctx context.Context) []string { return b.replication.SlaveHAHosts(ctx) }), nil
@@ -40,7 +58,7 @@ func (g slaveGuard) newLinks(cfg *Config) (*innerlink.Links, error) {
 // isWhitelisted reports whether ACL 1.0 lets addr read every topic without a signature, which slaves of 4.x rely on.
 func (g slaveGuard) isWhitelisted(addr netip.Addr) bool {
 	plain := g.broker.auth.Guard.Plain
-	return plain != nil && plain.Rules().IsWhite(addr, "")
+	return plain != nil && plain.IsWhitelisted(netip.AddrPortFrom(addr, 0).String(), "")
 }
 
 // isSlaveRequest reports whether slaves send a request before they connect to the HA port, or periodically.

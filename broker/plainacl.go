@@ -5,8 +5,15 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
+	"path/filepath"
 
+	"github.com/jonboulle/clockwork"
+	"github.com/rs/zerolog"
+
+	"rocketd/internal/auth/plain"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -22,6 +29,15 @@ type PlainACLSettings struct {
 }
 
 func (c *Config) usesPlainACL() bool { return c.ACLEnable && !c.AuthenticationEnabled }
+
+// plainFiles returns the ACL 1.0 files, which are not loaded yet.
+func (c *Config) plainFiles(fs vfs.FS, clock clockwork.Clock, log zerolog.Logger) *plain.Files {
+	return &plain.Files{
+		FS: fs, Clock: clock, Log: log,
+		Main:   filepath.Join(c.RocketmqHome, cmp.Or(c.ACLPlainFile, "conf/plain_acl.yml")),
+		Folder: filepath.Join(c.RocketmqHome, "conf", "acl"),
+	}
+}
 
 // migratesPlainACL reports whether ACL 1.0 accounts are migrated to ACL 2.0 users. That includes a Broker without
 // authentication that stores users for a Proxy, which is recognized by its authenticationMetadataProvider.

@@ -14,15 +14,9 @@ import (
 // ApplyTrust sets Trust and Authenticated. Call it after WithDLedger, which lists the DLedger peers as voters.
 func (c *Config) ApplyTrust() {
 	servers := append(c.AdvertisedAddrs(), c.BrokerIP2, c.NamesrvAddr, c.ElectionVoters, c.ControllerAddr, c.HAMasterAddress)
-	c.Trust, _ = remoting.NewTrust(c.TrustedNetworks, servers...) // Validate reports the error
-	switch {
-	case c.AuthenticationDryRun || (!c.AuthenticationEnabled && !c.ACLEnable):
-		c.Authenticated = c.AdmitsOnlyCertificates()
-	case c.usesPlainACL():
-		c.Authenticated = true
-	default: // whitelisted requests need no signature, and on the gRPC port no certificate either
-		c.Authenticated = strings.Trim(c.AuthenticationWhitelist, ", ") == ""
-	}
+	c.Trust, _ = remoting.NewTrust(c.TrustedNetworks, servers...)                       // Validate reports the error
+	signsAll := c.usesPlainACL() || strings.Trim(c.AuthenticationWhitelist, ", ") == "" // ACL 1.0 has no request whitelist
+	c.Authenticated = c.AdmitsOnlyCertificates() || (c.enforcesACL() && signsAll)
 }
 
 // AdvertisedAddrs returns the default address, and those that brokerAddr names for single networks.

@@ -16,7 +16,11 @@ var accessLedger = []Entry{
 			"(docs/tls.md#slaves-and-voters). A Java slave therefore starts to replicate up to 10 s after its start and 3 s after a failover, or " +
 			"60 s without timerWheelEnable. innerLinkMode=plain turns this off. Apache RocketMQ serves anyone on these ports.",
 		"A slave without credentials could copy all messages.", nil},
-	{"acl1-white", "access", Deliberate, "The IP whitelist of ACL 1.0 lets remoting clients send, consume and read statistics. Administration and account management still need an admin's signature, and gRPC clients always need credentials. In Apache RocketMQ, a whitelisted address may do everything.", "A host on the same network must not gain control of the Broker.", nil},
+	{"acl1-white", "access", Deliberate,
+		"The IP whitelist of ACL 1.0 lets remoting clients send, consume and read statistics. Administration and account management still " +
+			"need an admin's signature, and gRPC clients always need credentials. A pattern that matches every address covers only " +
+			"trustedNetworks. In Apache RocketMQ, a whitelisted address may do everything.",
+		"A host on the same network must not gain control of the Broker.", nil},
 	{"acl1-files", "access", Deliberate,
 		"ACL 1.0 files are reloaded as a whole, so emptying one revokes its accounts (docs/reference/acl-1.md). Hidden files are ignored, " +
 			"and missing ones not created. CIDR addresses and numeric secrets work, and a * after :: matches the last group. Admin requests " +
@@ -56,7 +60,8 @@ var accessLedger = []Entry{
 	{"access-names", "access", Deliberate, "Unknown users, disabled users and wrong signatures get the same response; the server log has the cause. A user name without a valid signature is never trusted, not even in requests listed in authenticationWhitelist. Every signature is verified, also with the stateful strategies.", "Clients cannot discover user names, and a change to a user or policy takes effect immediately.", nil},
 	{"access-audit", "access", Deliberate, "auth_audit.log has a different line format, omits signatures, and records a repeated rejection only once a minute. It also records changes made by admin tools, with or without ACL.", "A flood of rejections cannot hide other entries, and the log shows who changed what.", nil},
 	{"access-nameserver", "access", Deliberate,
-		"With namesrvAuthenticationEnabled, a NameServer accepts only signed registrations and changes. The Broker's ACL enables it in " +
+		"With namesrvAuthenticationEnabled, a NameServer accepts only signed registrations and changes, and serves only topic routes " +
+			"and the list of Brokers unsigned outside trustedNetworks. The Broker's ACL enables it in " +
 			"standalone, Compose, the Debian package and the Helm chart. Apache RocketMQ has no such key.",
 		"Anyone who can register a Broker can redirect clients and slaves to it.", nil},
 	{"file-modes", "access", Deliberate,

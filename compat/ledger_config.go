@@ -52,8 +52,9 @@ var configLedger = []Entry{
 	{"tls-implied", "remoting", Deliberate,
 		"Unless those keys are set, a key, certificate or CA path ends tls.test.mode.enable and tlsTestModeEnable, and " +
 			"tls.server.need.client.auth=require selects tls.server.mode=enforcing. Required client certificates also apply to the Proxy's remoting " +
-			"port, to gRPC without ACL, and to /metrics without metricsCredentials. A Proxy without a certificate uses tls.server.certPath. Apache " +
-			"RocketMQ ignores the files in its default test mode, serves plaintext clients, and never requests a certificate from gRPC clients.",
+			"port, to gRPC without grpcClientCertificateOptional, and to /metrics without metricsCredentials. A Proxy without a certificate uses " +
+			"tls.server.certPath. Apache RocketMQ ignores the files in its default test mode, serves plaintext clients, and never requests a certificate " +
+			"from gRPC clients.",
 		"A required certificate must not have a way around it.", nil},
 	{"tls-renewal", "remoting", Deliberate, "A certificate is reloaded when any of its files changes. Apache RocketMQ waits until both the key and the certificate have changed.", "Most renewals keep the key.", nil},
 	{"tls-keys", "remoting", Deliberate, "The tls.* properties can also be set in broker.conf and namesrv.conf, and all of them in tls.config.file. Apache RocketMQ reads tls.server.mode and tls.enable only as system properties.", "A Broker that is configured to enforce TLS must not run without it.", nil},

@@ -17,8 +17,8 @@ import (
 // AccessSettings configure authentication on a NameServer.
 type AccessSettings struct {
 	// Requires Broker registrations and admin changes to be signed with `innerClientAuthenticationCredentials` or
-	// `initAuthenticationUser`. Read requests stay open to everyone. Unless it is set, it follows the Brokers'
-	// `authenticationEnabled` or `aclEnable` ([details](reference/acl.md#nameservers)).
+	// `initAuthenticationUser`. Topic routes and the list of Brokers stay open to everyone, and other reads to
+	// `trustedNetworks`. Unless it is set, it follows the Brokers' `authenticationEnabled` or `aclEnable` ([details](reference/acl.md#nameservers)).
 	AuthenticationEnabled bool `conf:"namesrvAuthenticationEnabled,static"`
 	// Dry run: requests that fail authentication are only recorded in the audit log, not rejected.
 	AuthenticationDryRun bool `conf:"authenticationDryRun,static"`
@@ -45,9 +45,6 @@ func (b *LocalBroker) check(audit *auth.Audit) auth.Check {
 	itself := protocol.UserInfo{Username: b.Keys.AccessKey, Password: b.Keys.SecretKey, UserType: auth.SuperUser}
 	checkItself := audit.Watch((&auth.Guard{Accounts: auth.Copy{Users: []protocol.UserInfo{itself}}.Accounts()}).Check)
 	return func(ctx context.Context, c *remoting.Call) error {
-		if !changes(c.Request().Code) {
-			return nil
-		}
 		if name, _ := c.Request().Field(protocol.ExtAccessKey); name != "" && name == itself.Username {
 			return checkItself(ctx, c)
 		}
@@ -78,11 +75,26 @@ func (s *AccessSettings) signer() remoting.Signer {
 	return keys.Signer()
 }
 
-// check returns the interceptor that rejects unauthenticated changes, or nil if authentication is off.
-func (s *AccessSettings) check(audit *auth.Audit) auth.Check {
-	if !s.AuthenticationEnabled {
+// check returns the interceptor that rejects unauthenticated changes and untrusted reads, or nil if authentication is off.
+func (c *Config) check(audit *auth.Audit) auth.Check {
+	if !c.AuthenticationEnabled {
 		return nil
 	}
+	checkSender := c.senderCheck(audit)
+	checkRead := ReadCheck(c.Trust, c.AdmitsOnlyCertificates(), checkSender)
+	return func(ctx context.Context, call *remoting.Call) error {
+		switch code := call.Request().Code; {
+		case isClientRequest(code):
+			return nil
+		case changes(code):
+			return checkSender(ctx, call)
+		}
+		return checkRead(ctx, call)
+	}
+}
+
+// senderCheck returns the check of a request's signature and permissions.
+func (s *AccessSettings) senderCheck(audit *auth.Audit) auth.Check {
 	if s.Local != nil {
 		return s.Local.check(audit)
 	}
@@ -92,12 +104,7 @@ func (s *AccessSettings) check(audit *auth.Audit) auth.Check {
 	inner, _ := auth.InnerKeys(s.InnerClientCredentials)
 	alternate, _ := auth.AlternateKeys(s.InnerAlternateCredentials)
 	guard.AcceptRotating(inner, alternate)
-	return audit.Watch(func(ctx context.Context, c *remoting.Call) error {
-		if !changes(c.Request().Code) {
-			return nil
-		}
-		return guard.Check(ctx, c)
-	})
+	return audit.Watch(guard.Check)
 }
 
 // changes reports whether a request modifies state. QUERY_DATA_VERSION does, because it also counts as a heartbeat.

@@ -132,6 +132,9 @@ type Config struct {
 	TLSKeyPassword string `conf:"tlsKeyPassword,static"`
 	// Path of the certificate. If empty, `tls.server.certPath`.
 	TLSCertPath string `conf:"tlsCertPath,static"`
+	// Serves gRPC clients without a certificate despite `tls.server.need.client.auth=require`, for SDKs that cannot present
+	// one ([tls.md](tls.md#mutual-tls)). It needs ACL, without `authenticationDryRun` and `authenticationWhitelist`.
+	GrpcClientCertificateOptional bool `conf:"grpcClientCertificateOptional,static"`
 
 	setsTLSTestMode bool // the user has set tlsTestModeEnable
 

@@ -5,6 +5,7 @@
 package proxy
 
 import (
+	"errors"
 	"strings"
 
 	"rocketd/internal/base/certs"
@@ -24,9 +25,17 @@ func (c *Config) usesServerCertificate() bool {
 	return !wantsTestMode && c.TLSKeyPath+c.TLSCertPath == "" && c.TLS.ServerCertificate() != nil
 }
 
-// tlsServer returns the TLS settings of the Proxy's ports, or nil if TLS is disabled. With ACL, a gRPC client needs no
-// certificate: the official clients cannot present one.
+// checksAllCalls reports whether ACL rejects every call without credentials.
+func (c *Config) checksAllCalls(deps *Deps) bool {
+	return deps.Guard != nil && deps.Guard() != nil && deps.Guard().Unsigned.IsEmpty() && !c.AuthenticationDryRun
+}
+
+// tlsServer returns the TLS settings of the Proxy's ports, or nil if TLS is disabled.
 func (c *Config) tlsServer(deps *Deps) (server *certs.Server, err error) {
+	if c.GrpcClientCertificateOptional && !c.checksAllCalls(deps) {
+		return nil, errors.New("grpcClientCertificateOptional=true needs ACL, without authenticationDryRun and authenticationWhitelist: " +
+			"otherwise a gRPC client would need neither a certificate nor credentials")
+	}
 	if strings.EqualFold(c.TLS.TLSServerMode, certs.Disabled) {
 		return nil, nil
 	}
@@ -41,12 +50,11 @@ func (c *Config) tlsServer(deps *Deps) (server *certs.Server, err error) {
 		}
 	}
 	if c.TLS.RequiresCertificates() {
-		hasACL := deps.Guard != nil && deps.Guard() != nil && !c.AuthenticationDryRun
-		if !hasACL {
+		if !c.GrpcClientCertificateOptional {
 			deps.Log.Warn().Msg("tls.server.need.client.auth=require: gRPC clients need a certificate too; " +
-				"for clients that cannot present one, set authenticationEnabled=true")
+				"for clients that cannot present one, enable ACL and set grpcClientCertificateOptional in rmq-proxy.json")
 		}
-		server = c.TLS.MutualServerOf(files, hasACL, deps.Log, "h2")
+		server = c.TLS.MutualServerOf(files, c.GrpcClientCertificateOptional, deps.Log, "h2")
 	} else {
 		server = c.TLS.ServerOf(files, deps.Log, "h2")
 	}

@@ -17,8 +17,5 @@ func (c *Config) NewTrust() (*remoting.Trust, error) {
 
 // Authenticates reports whether the Proxy rejects every call without credentials.
 func (c *Config) Authenticates() bool {
-	if !c.AuthenticationEnabled || c.AuthenticationDryRun {
-		return c.TLS.AdmitsOnlyCertificates()
-	}
-	return strings.Trim(c.AuthenticationWhitelist, ", ") == ""
+	return c.TLS.AdmitsOnlyCertificates() || (c.AuthenticationEnabled && !c.AuthenticationDryRun && strings.Trim(c.AuthenticationWhitelist, ", ") == "")
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// migrateclients.go: the part of `migrate check` that compares the running Broker's clients with trustedNetworks.
+// migrateclients.go: the part of `migrate check` that compares the running Broker's clients with trustedNetworks, and
+// its slaves with the protection of the HA port.
 
 package main
 
@@ -38,13 +39,20 @@ func (c *migrationCheck) checkClients() {
 	default:
 		c.unchecked = append(c.unchecked, "whether clients that are not connected now, or are behind the PROXY protocol, are in trustedNetworks")
 	}
-	var public []string
+	var public, slaves []string
 	for _, client := range clients {
 		if cfg.Trust.Check(client.Addr.String(), ports[client.Port]) != nil {
 			addNew(&c.untrusted, client.Addr.Addr().String())
 		} else if client.IsPublic() {
 			addNew(&public, client.Addr.Addr().String())
 		}
+		if client.Port == cfg.HAListenPort && cfg.MustAuthenticate(client.Addr) {
+			addNew(&slaves, client.Addr.Addr().String())
+		}
+	}
+	if len(slaves) > 0 {
+		c.warnings = append(c.warnings, "slaves are connected ("+abbreviateAddrs(slaves)+") that must authenticate before they replicate: one "+
+			"without credentials stops, and a Java slave pauses for up to 60 s after each start of this master; to avoid both, list them in innerLinkPlainAddresses")
 	}
 	if len(public) > 0 {
 		c.warnings = append(c.warnings, "public clients are connected ("+abbreviateAddrs(public)+"); "+nameServersNeedTrust)

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -40,11 +39,6 @@ type brokerKeys struct {
 
 func hasACL(cfg *broker.Config) bool { return cfg.AuthenticationEnabled || cfg.ACLEnable }
 
-// requiresCertificates reports whether every client must present a certificate.
-func requiresCertificates(cfg *certs.TLSConfig) bool {
-	return cfg.RequiresCertificates() && strings.EqualFold(cfg.TLSServerMode, certs.Enforcing)
-}
-
 // loadNameServer loads the configuration of mqnamesrv. Security keys that the user has not set follow the Brokers'.
 func (o *options) loadNameServer(cfg *namesrv.Config, p *process, embedded *controller.Config, brokers *brokerKeys) error {
 	if err := o.load(cfg, p, embedded, brokers); err != nil {
@@ -65,7 +59,7 @@ func (o *options) loadNameServer(cfg *namesrv.Config, p *process, embedded *cont
 	return nil
 }
 
-// inheritFromBroker copies the ACL and mutual TLS keys of the file at brokerConfigPath into brokers and the targets.
+// inheritFromBroker copies trustedNetworks and the ACL and mutual TLS keys of the file at brokerConfigPath into brokers and the targets.
 func (o *options) inheritFromBroker(brokers *brokerKeys, targets ...any) error {
 	if brokers.ConfigPath == "" {
 		return nil
@@ -78,11 +72,11 @@ func (o *options) inheritFromBroker(brokers *brokerKeys, targets ...any) error {
 	if err = errors.Join(err, javaOptions{}.applyTLS(&from.TLSConfig, func(string) {})); err != nil {
 		return err
 	}
-	var keys []string
+	keys := []string{"trustedNetworks"}
 	if hasACL(&from) {
-		keys = keysOf(brokerKeys{}, namesrv.AccessSettings{})
+		keys = append(keys, keysOf(brokerKeys{}, namesrv.AccessSettings{})...)
 	}
-	if requiresCertificates(&from.TLSConfig) && from.TLSClientCertPath != "" { // without its own certificate, the Broker could not register
+	if from.AuthenticatesClients() && from.TLSClientCertPath != "" { // without its own certificate, the Broker could not register
 		keys = append(keys, keysOf(certs.TLSConfig{})...)
 	}
 	targets = append(targets, brokers)
@@ -106,7 +100,7 @@ func (p *process) reportOpenNameServers(ctx context.Context, b brokerServer) err
 	case <-b.Ready():
 	}
 	cfg := b.Config()
-	if !hasACL(cfg) && !requiresCertificates(&cfg.TLSConfig) {
+	if !hasACL(cfg) && !cfg.AuthenticatesClients() {
 		return nil
 	}
 	clientConfig := remoting.DefaultClientConfig()
@@ -149,5 +143,5 @@ func isOpenNameServer(ctx context.Context, client *remoting.Client, addr string)
 	for _, p := range properties {
 		_ = settings.Set(&cfg, p.Key, p.Value) // Apache RocketMQ has other keys too
 	}
-	return err == nil && !cfg.AuthenticationEnabled && !requiresCertificates(&cfg.TLSConfig), err
+	return err == nil && !cfg.AuthenticationEnabled && !cfg.AuthenticatesClients(), err
 }

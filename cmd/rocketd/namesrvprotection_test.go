@@ -108,6 +108,8 @@ func TestNameServerFollowsTheBrokersKeys(t *testing.T) {
 		{broker: withACL + withInternalUser, variable: "ROCKETD_NAMESRV_AUTHENTICATION_ENABLED=false", want: "namesrvAuthenticationEnabled=false"},
 		{broker: withACL + withInternalUser + "authenticationDryRun=true", want: "authenticationDryRun=true"},
 		{broker: withACL, want: "accepts changes from anyone: set innerClientAuthenticationCredentials"},
+		{broker: "trustedNetworks=only;10.1.0.0/16", want: "trustedNetworks=only;10.1.0.0/16"},
+		{broker: "trustedNetworks=all", own: "trustedNetworks=default", want: "trustedNetworks=default"},
 		{broker: mutual, want: "tls.server.need.client.auth=require"},
 		{broker: mutual, own: "tls.server.mode=permissive", want: "tls.server.mode=permissive"},
 		{broker: "tls.server.mode=enforcing", want: "tls.server.mode=permissive"},

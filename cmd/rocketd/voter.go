@@ -48,7 +48,7 @@ func (p *process) startVoters(g *run.Group, cfg *namesrv.Config, w *web.Server, 
 	}
 	links.AcceptAlternate(alternate)
 	links.RecordRejections(rejections)
-	links.Protect(innerlink.MainPort{ACL: cfg.ProtectsVoter(), Trust: cfg.Trust})
+	links.Protect(innerlink.MainPort{ACL: cfg.ProtectsVoter(), Trust: cfg.Trust, Authenticated: cfg.Authenticated})
 	for list := range strings.SplitSeq(cfg.ElectionVoters, ",") {
 		if strings.TrimSpace(list) == "" {
 			continue

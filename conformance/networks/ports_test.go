@@ -55,6 +55,7 @@ func (p port) at(host string) string { return fmt.Sprint(host, ":", p.number) }
 var (
 	protected = [6]string{anyone, nobody, signed, signed, cert, cert}
 	readable  = [6]string{anyone, nobody, anyone, anyone, cert, cert}
+	internal  = [6]string{anyone, nobody, anyone, signed, cert, cert}
 
 	routeQuery  = remotingRequest(protocol.GetRouteInfoByTopic, "topic="+topic, "")
 	runtimeInfo = remotingRequest(protocol.GetBrokerRuntimeInfo, "", "")
@@ -64,7 +65,8 @@ var (
 )
 
 var ports = []port{
-	{"NameServer: topic routes and other reads", 9876, routeQuery, readable, false},
+	{"NameServer: topic routes and cluster info", 9876, routeQuery, readable, false},
+	{"NameServer: other reads", 9876, remotingRequest(protocol.GetAllTopicListFromNameServer, "", ""), internal, false},
 	{"NameServer: changes", 9876, remotingRequest(protocol.PutKVConfig, "namespace=n key=k value=v", ""), protected, false},
 	{"NameServer: election", 10915, peerRequest("", voterStatus), protected, true},
 	{"Broker", 10911, runtimeInfo, protected, false},
@@ -72,7 +74,7 @@ var ports = []port{
 	{"Broker: replication (HA)", 10912, peerRequest("", offsetReport), protected, true},
 	{"Broker: election", 10913, peerRequest("", voterStatus), protected, true},
 	{"Broker: DLedger", 40911, peerRequest("R", voterStatus), protected, true},
-	{"Controller: reads", 9878, remotingRequest(protocol.ControllerGetMetadataInfo, "", ""), readable, false},
+	{"Controller: reads", 9878, remotingRequest(protocol.ControllerGetMetadataInfo, "", ""), internal, false},
 	{"Controller: changes", 9878, remotingRequest(protocol.UpdateControllerConfig, "", "notifyBrokerRoleChanged=true"), protected, false},
 	{"Controller: election", 9878, peerRequest("\xfe", controllerStatus), protected, true},
 	{"Proxy in a Broker: gRPC", 8081, grpcRoute, protected, false},

@@ -191,7 +191,7 @@ func TestRequiredCertificatesCloseAllPorts(t *testing.T) {
 	requireRejected(t, anonymous)
 }
 
-func TestACLReplacesTheCertificateOnlyForGRPC(t *testing.T) {
+func TestACLReplacesTheCertificateOnlyForGRPCAndOnRequest(t *testing.T) {
 	t.Parallel()
 	ca := testkit.NewCA(t, "authority")
 	port, err := target.FreePort()
@@ -199,6 +199,14 @@ func TestACLReplacesTheCertificateOnlyForGRPC(t *testing.T) {
 	both, known := mutual(ca), clientOf(t, ca)
 	c := target.New(t, target.Binary, target.Options{Proxy: map[string]any{"remotingListenPort": port}})
 	protect(t, c, both, withACL(both))
+	require.False(t, speaksHTTP2(c.GRPC(), trusting()))
+	require.True(t, speaksHTTP2(c.GRPC(), known))
+
+	file := filepath.Join(c.Home, "rmq-proxy.json")
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, append([]byte(`{"grpcClientCertificateOptional":true,`), text[1:]...), 0o600))
+	restart(t, c.Broker, filepath.Join(c.Home, "broker.conf"), nil)
 	require.True(t, speaksHTTP2(c.GRPC(), trusting()))
 	nc, err := tls.Dial("tcp", c.GRPC(), trusting())
 	require.NoError(t, err)

@@ -26,6 +26,9 @@ type Whitelist struct {
 	names map[string]bool
 }
 
+// IsEmpty reports whether the list exempts no request.
+func (w Whitelist) IsEmpty() bool { return len(w.codes)+len(w.names) == 0 }
+
 // ParseWhitelist parses the value of a configuration key: request codes and gRPC request names, separated by commas.
 func ParseWhitelist(key, text string) (Whitelist, error) {
 	list := Whitelist{map[int32]bool{}, map[string]bool{}}

@@ -24,6 +24,7 @@ import (
 type Plain struct {
 	*plain.Files
 	Inner remoting.Credentials // internal credentials; an admin account unless the ACL files define that name
+	Trust *remoting.Trust      // the addresses that a match-all pattern in an IP whitelist stands for
 
 	cache atomic.Pointer[plainAccounts]
 }
@@ -47,6 +48,13 @@ func (p *Plain) get(name string) *account {
 		p.cache.Store(cached)
 	}
 	return cached.byName[name]
+}
+
+// IsWhitelisted reports whether the client at remote, an ip:port, is in the global IP whitelist or in that of accessKey.
+// A pattern that matches every address authenticates nobody, so it covers only the trusted networks.
+func (p *Plain) IsWhitelisted(remote, accessKey string) bool {
+	rules, addr := p.Rules(), addrOf(remote)
+	return rules.IsWhite(addr, accessKey) && (rules.Names(addr, accessKey) || p.Trust.Check(remote, false) == nil)
 }
 
 func newPlainAccount(source *plain.Account) *account {
@@ -77,7 +85,7 @@ func (g *Guard) checkPlain(ctx context.Context, c *remoting.Call) error {
 		return g.check(ctx, c)
 	}
 	claimed, _ := req.Field(protocol.ExtAccessKey)
-	whitelisted := g.Plain.Rules().IsWhite(addrOf(c.RemoteAddr()), claimed)
+	whitelisted := g.Plain.IsWhitelisted(c.RemoteAddr(), claimed)
 	if whitelisted && !isAccountRequest(req.Code) && !Administers(req.Code) {
 		needs, err := c.Needs()
 		if err != nil || !slices.ContainsFunc(needs, func(n protocol.Need) bool { return n.OneOf&clientActions == 0 }) {
@@ -104,6 +112,8 @@ func (g *Guard) checkPlain(ctx context.Context, c *remoting.Call) error {
 	}
 	if whitelisted {
 		text += ", and the IP whitelist does not grant admin permission"
+	} else if addr := addrOf(c.RemoteAddr()); g.Plain.Rules().IsWhite(addr, claimed) {
+		text += ", and * in the IP whitelist does not cover " + addr.String() + ", which is not in trustedNetworks"
 	}
 	reason := text
 	if detailed, ok := errors.AsType[*detailedError](err); ok {

@@ -3,11 +3,15 @@
 package auth
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/auth/plain"
+	"rocketd/internal/base/vfs"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -29,5 +33,28 @@ func TestMigratedUserHasSamePermissions(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestMatchAllWhitelistCoversOnlyTrustedNetworks(t *testing.T) {
+	const account = "accounts: [{accessKey: shop-key, secretKey: of-the-shop, whiteRemoteAddress: '*'}]"
+	for _, c := range []struct {
+		rules, trusted string
+		public         bool
+	}{
+		{"globalWhiteRemoteAddresses: ['*']", "", false},
+		{"globalWhiteRemoteAddresses: ['*.*.*.*']", "", false},
+		{"globalWhiteRemoteAddresses: [0.0.0.0/0]", "", false},
+		{account, "", false},
+		{account, "all", true},
+		{"globalWhiteRemoteAddresses: ['*', '203.0.113.*']", "", true},
+	} {
+		conf := t.TempDir()
+		p := &Plain{Files: &plain.Files{FS: vfs.OS, Clock: clockwork.NewFakeClock(), Main: filepath.Join(conf, "acl.yml"), Folder: filepath.Join(conf, "acl")}}
+		require.NoError(t, os.WriteFile(p.Main, []byte(c.rules), 0o600))
+		require.NoError(t, p.Load())
+		p.Trust, _ = remoting.NewTrust(c.trusted)
+		require.True(t, p.IsWhitelisted("10.0.0.1:5", "shop-key"), "%+v", c)
+		require.Equal(t, c.public, p.IsWhitelisted("203.0.113.9:5", "shop-key"), "%+v", c)
 	}
 }

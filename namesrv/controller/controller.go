@@ -125,7 +125,7 @@ func (s *Server) secure(cfg *Config) error {
 	}
 	s.links.AcceptAlternate(alternate)
 	s.links.RecordRejections(s.rejections)
-	s.links.Protect(innerlink.MainPort{ACL: cfg.ProtectsVoter(), Trust: cfg.Trust, Clock: s.clock})
+	s.links.Protect(innerlink.MainPort{ACL: cfg.ProtectsVoter(), Trust: cfg.Trust, Authenticated: cfg.Authenticated, Clock: s.clock})
 	s.links = s.links.ForVoters(s.raftAddrs)
 	audit := auth.NewAudit(s.log, s.clock, auth.DryRun{All: cfg.AuthenticationDryRun})
 	client := remoting.DefaultClientConfig()

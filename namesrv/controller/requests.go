@@ -10,6 +10,7 @@ import (
 	"errors"
 
 	"rocketd/internal/auth"
+	"rocketd/namesrv"
 	"rocketd/protocol"
 	"rocketd/remoting"
 )
@@ -48,8 +49,8 @@ func (s *Server) requests(audit *auth.Audit, check auth.Check) *remoting.Mux {
 	return m
 }
 
-// authenticator returns the interceptor that requires a signature on each request that changes something, except from
-// innerLinkPlainAddresses.
+// authenticator returns the interceptor that requires a signature on each request that changes something or comes from
+// outside the trusted networks, except from innerLinkPlainAddresses.
 func authenticator(cfg *Config, audit *auth.Audit, inner, alternate remoting.Credentials) (auth.Check, error) {
 	if inner.SecretKey == "" {
 		return nil, errors.New("namesrvAuthenticationEnabled=true needs the innerClientAuthenticationCredentials of the Brokers: otherwise no Broker could register")
@@ -64,12 +65,17 @@ func authenticator(cfg *Config, audit *auth.Audit, inner, alternate remoting.Cre
 	}
 	guard := &auth.Guard{Accounts: auth.Copy{Users: users}.Accounts()}
 	guard.AcceptRotating(inner, alternate)
-	return audit.Watch(func(ctx context.Context, c *remoting.Call) error {
-		if !changes(c.Request().Code) || trusted.Has(remoting.AddrPort(c.RemoteAddr()).Addr()) {
+	checkSender := audit.Watch(guard.Check)
+	checkRead := namesrv.ReadCheck(cfg.Trust, cfg.AdmitsOnlyCertificates(), checkSender)
+	return func(ctx context.Context, c *remoting.Call) error {
+		switch {
+		case trusted.Has(remoting.AddrPort(c.RemoteAddr()).Addr()):
 			return nil
+		case changes(c.Request().Code):
+			return checkSender(ctx, c)
 		}
-		return guard.Check(ctx, c)
-	}), nil
+		return checkRead(ctx, c)
+	}, nil
 }
 
 func changes(code int32) bool {

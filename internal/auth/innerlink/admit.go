@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// admit.go: admission by address, for the peers of a protected server that present no proof: slaves, which never open TLS
-// to a master that may be Java, and voters of 0.3.0. A slave authenticates on the main port to fetch its metadata. A
-// voter sends nothing there before a master exists, so the list of voters admits it. Deviation: LEDGER.md, access-links.
+// admit.go: admission by address, for the peers of a protected server that present no proof, because they connect with
+// TLS only if innerLinkMode says so. A slave authenticates on the main port to fetch its metadata. A voter sends nothing
+// there before a master exists, so the list of voters admits it. Deviation: LEDGER.md, access-links.
 
 package innerlink
 
@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -36,16 +37,17 @@ const (
 var (
 	errUnknownSlave = errors.New("the slave's address has not authenticated on the main port: give the slave namesrvAddr and " +
 		"this Broker's innerClientAuthenticationCredentials or a client certificate, or add its address to innerLinkPlainAddresses")
-	errUnknownVoter = errors.New("the peer's address is not that of a voter: give all voters the same " +
+	errUnknownVoter = errors.New("the peer's address is not that of a voter: give all voters innerLinkMode=tls and the same " +
 		"innerClientAuthenticationCredentials, or add the address to innerLinkPlainAddresses")
 )
 
 // MainPort describes how the server protects its main port.
 type MainPort struct {
-	ACL        bool // requests must be signed
-	Trust      *remoting.Trust
-	Clock      clockwork.Clock                                          // nil means the real clock
-	LookupHost func(ctx context.Context, name string) ([]string, error) // nil means DNS
+	ACL           bool // requests must be signed
+	Trust         *remoting.Trust
+	Authenticated bool                                                     // as in remoting.ServerConfig
+	Clock         clockwork.Clock                                          // nil means the real clock
+	LookupHost    func(ctx context.Context, name string) ([]string, error) // nil means DNS
 }
 
 // Protect makes the HA and Raft ports follow the main port. Call it before ForVoters, ForSlaves and Listen.
@@ -61,7 +63,12 @@ func (l *Links) Protect(main MainPort) {
 
 // Protected reports whether peers must be voters or authenticated slaves.
 func (l *Links) Protected() bool {
-	return l.Enforcing() || (l.mode != Plain && (l.main.ACL || l.mutualTLS))
+	return InnerConfig{InnerLinkMode: l.mode}.Protects(l.main.ACL || l.mutualTLS)
+}
+
+// Protects reports whether the HA and Raft ports are protected, given whether the main port has ACL or requires certificates.
+func (c InnerConfig) Protects(mainPortProtected bool) bool {
+	return strings.EqualFold(c.InnerLinkMode, Enforcing) || (mainPortProtected && !strings.EqualFold(c.InnerLinkMode, Plain))
 }
 
 // Admissions are the addresses from which a slave has recently authenticated on the main port. They outlive an epoch.
@@ -99,11 +106,10 @@ type peers struct {
 	lists       []*hostList
 }
 
-// ForVoters returns the Links of a Raft port. All its peers are rocketd servers, so a protected one connects with TLS
-// and proves its credentials, which admits it from any address.
+// ForVoters returns the Links of a Raft port.
 func (l *Links) ForVoters(voters Hosts) *Links {
 	port := *l
-	port.dialsTLS, port.peers = l.dialsTLS || l.Protected(), peers{lists: []*hostList{newHostList(voters)}}
+	port.peers = peers{lists: []*hostList{newHostList(voters)}}
 	return &port
 }
 
@@ -124,10 +130,15 @@ func (l *Links) HasAuthenticated(ctx context.Context, host string) bool {
 	return slices.ContainsFunc(l.resolve(ctx, host), l.peers.admissions.has)
 }
 
+// isVoter reports whether this is a Raft port, and addr one of its current voters.
+func (l *Links) isVoter(ctx context.Context, addr netip.Addr) bool {
+	return l.peers.admissions == nil && l.isListed(ctx, addr, nil)
+}
+
 func (l *Links) awaitAdmission(ctx context.Context, addr netip.Addr) error {
 	a := l.peers.admissions
 	if a == nil {
-		if !l.isListed(ctx, addr, nil) {
+		if !l.isVoter(ctx, addr) {
 			return errUnknownVoter
 		}
 		return nil

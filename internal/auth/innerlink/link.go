@@ -58,7 +58,6 @@ type Links struct {
 	client    *certs.Client
 	dialsTLS  bool
 	mutualTLS bool // the main port requires a client certificate
-	ownCA     bool // and accepts only those of the configured CA
 	log       zerolog.Logger
 
 	main  MainPort
@@ -75,7 +74,7 @@ func New(cfg InnerConfig, secure certs.TLSConfig, account remoting.Credentials, 
 	}
 	l := &Links{
 		mode: strings.ToLower(cfg.InnerLinkMode), plain: plain, account: account, server: secure.PeerServer(log),
-		mutualTLS: secure.AuthenticatesClients(), ownCA: secure.AdmitsOnlyCertificates(),
+		mutualTLS: secure.AuthenticatesClients(),
 		// rate-limit the log: a rejected peer reconnects immediately
 		log: log.Sample(&zerolog.BurstSampler{Burst: 5, Period: time.Minute}),
 	}

@@ -156,12 +156,17 @@ func (l *Links) check(ctx context.Context, nc net.Conn, secure *tls.Conn) (err e
 		return err
 	}
 	remote := nc.RemoteAddr().String()
-	if err := l.main.Trust.Check(remote, listed || proven || (l.Protected() && (l.main.ACL || l.ownCA))); err != nil || listed || proven {
+	if listed || proven {
+		return l.main.Trust.Check(remote, true)
+	}
+	addr := remoting.AddrPort(remote).Addr()
+	// Trust knows only the voters of the configuration, not those that were added online.
+	if err := l.main.Trust.Check(remote, l.Protected() && l.main.Authenticated); err != nil && !l.isVoter(ctx, addr) {
 		return err
 	}
 	certified := secure != nil && l.mutualTLS && !l.main.ACL // the handshake has checked the certificate
 	if l.Protected() && !certified {
-		err = l.awaitAdmission(ctx, remoting.AddrPort(remote).Addr())
+		err = l.awaitAdmission(ctx, addr)
 	}
 	if err == nil && secure == nil && l.mode == TLS {
 		l.log.Warn().Err(errPlain).Str("peer", remote).Msg(wouldReject)

@@ -14,10 +14,21 @@ import (
 // span is an inclusive range of IP addresses.
 type span struct{ first, last netip.Addr }
 
+func (s span) has(addr netip.Addr) bool {
+	return s.first.Compare(addr) <= 0 && addr.Compare(s.last) <= 0
+}
+
+func (s span) matchesAll() bool { return s.first.IsUnspecified() && !s.last.Next().IsValid() }
+
 type addresses []span
 
 func (all addresses) has(addr netip.Addr) bool {
-	return slices.ContainsFunc(all, func(s span) bool { return s.first.Compare(addr) <= 0 && addr.Compare(s.last) <= 0 })
+	return slices.ContainsFunc(all, func(s span) bool { return s.has(addr) })
+}
+
+// names is like has, but ignores the patterns that match every address.
+func (all addresses) names(addr netip.Addr) bool {
+	return slices.ContainsFunc(all, func(s span) bool { return !s.matchesAll() && s.has(addr) })
 }
 
 // splitList splits text at commas outside braces.

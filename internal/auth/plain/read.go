@@ -51,6 +51,12 @@ func (r *Rules) IsWhite(addr netip.Addr, accessKey string) bool {
 	return r.whitelist.has(addr) || account != nil && account.whitelist.has(addr)
 }
 
+// Names is like IsWhite, but ignores the patterns that match every address, such as "*".
+func (r *Rules) Names(addr netip.Addr, accessKey string) bool {
+	account := r.accounts[accessKey]
+	return r.whitelist.names(addr) || (account != nil && account.whitelist.names(addr))
+}
+
 type source struct {
 	path, text string
 	changedMs  int64

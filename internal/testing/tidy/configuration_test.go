@@ -84,6 +84,7 @@ var (
 
 	// rocketdOnlyProxyKeys are the keys of rmq-proxy.json that Java's ProxyConfig and AuthConfig do not have.
 	rocketdOnlyProxyKeys = strings.Fields(`authenticationDryRun authorizationDryRun innerClientAuthenticationAlternateCredentials
+		grpcClientCertificateOptional
 		grpcMaxUnreadBytes grpcServerKeepAliveTimeMillis serverMaxConnections serverMaxConnectionsPerAddress proxyProtocolTrustedAddresses
 		metricsCredentials httpsOnly metricsOtelCardinalityLimit trustedNetworks`)
 )
