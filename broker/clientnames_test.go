@@ -219,6 +219,25 @@ func TestGroupsOfNamespacesLockAndRebalanceSeparately(t *testing.T) {
 	}
 }
 
+func TestAConsumerLeavesItsFormerGroupAfterADeclarationOrDeletion(t *testing.T) {
+	b := newBrokerWithNamespaces(t, nil)
+	plain, moving := b.clientIn(""), b.clientIn("test")
+	members := func(group string) string {
+		moving.must(protocol.HeartBeat, "", heartbeatBody("moving", "G", 0, false, "T"))
+		return string(plain.must(protocol.GetConsumerListByGroup, "consumerGroup="+group, "").Body)
+	}
+	plain.must(protocol.HeartBeat, "", heartbeatBody("plain", "G", 0, false, "T"))
+	plain.must(protocol.HeartBeat, "", heartbeatBody("plain", "test%G", 0, false, "test%T"))
+	require.Contains(t, members("G"), "moving")
+
+	plain.must(protocol.UpdateNamespace, "name=test force=true", "")
+	require.JSONEq(t, `{"consumerIdList":["plain"]}`, members("G"))
+	require.Contains(t, members("test%G"), "moving")
+
+	plain.must(protocol.DeleteNamespace, "name=test force=true", "")
+	require.JSONEq(t, `{"consumerIdList":["plain"]}`, members("test%G"))
+}
+
 func TestAdminRequestsReachAClientUnderItsOwnNames(t *testing.T) {
 	b := newBrokerWithNamespaces(t, func(c *Config) { c.UseServerSideResetOffset = false }, "prod")
 	c, admin := b.clientIn("prod"), b.clientIn("")

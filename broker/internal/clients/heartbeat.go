@@ -15,6 +15,7 @@ import (
 	"rocketd/internal/filter"
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/model/namespace"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -188,6 +189,7 @@ func (m *Manager) isSubscribed(peer remoting.Peer, consumers []protocol.Consumer
 // joinConsumers registers the consumers of a heartbeat. It reports whether the client must resend its subscriptions,
 // which a V2 heartbeat may omit.
 func (m *Manager) joinConsumers(client Client, heartbeat *protocol.Heartbeat, consumers []protocol.ConsumerData) (resend bool) {
+	m.leaveRenamedGroups(client, consumers)
 	resend = heartbeat.HeartbeatFingerprint == 0
 	for _, data := range consumers {
 		if _, known := m.Groups.Get(data.GroupName); !known {
@@ -210,6 +212,23 @@ func (m *Manager) joinConsumers(client Client, heartbeat *protocol.Heartbeat, co
 		}
 	}
 	return resend
+}
+
+// leaveRenamedGroups removes a client from the groups that it had before its namespace was declared or deleted. Their other
+// members would leave queues to it until it expires.
+func (m *Manager) leaveRenamedGroups(client Client, consumers []protocol.ConsumerData) {
+	if client.Namespace == "" {
+		return
+	}
+	current := map[string]bool{}
+	for _, data := range consumers {
+		current[data.GroupName] = true
+	}
+	for _, group := range m.Consumers.GroupsOf(client.Peer.ID()) {
+		if !current[group] && (current[namespace.Qualify(client.Namespace, group)] || current[namespace.Strip(client.Namespace, group)]) {
+			m.unregisterConsumer(group, client.Peer)
+		}
+	}
 }
 
 // registerFilters stores the SQL92 expressions of a consumer group's heartbeat. Most groups have none.
