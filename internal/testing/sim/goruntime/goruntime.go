@@ -45,7 +45,6 @@ func Build(dir, pkg, out string) error {
 	}
 	build := func(args ...string) error {
 		cmd := exec.Command(filepath.Join(root, "bin", "go"), "build", "-trimpath", "-buildvcs=false", "-tags=sim,invariants", "-overlay", overlay)
-		cmd.Args = append(cmd.Args, "-ldflags=-checklinkname=0") // for sched.SetCryptoSource
 		cmd.Args, cmd.Stderr = append(cmd.Args, args...), os.Stderr
 		cmd.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
 		return cmd.Run()

@@ -26,7 +26,6 @@ import (
 	"rocketd/internal/testing/sim/check"
 	"rocketd/internal/testing/sim/cluster"
 	"rocketd/internal/testing/sim/plan"
-	"rocketd/internal/testing/sim/sched"
 )
 
 // WorkerEnv is set in a child process, which must then call Work.
@@ -76,7 +75,6 @@ func Work(simulate func(seed uint64, f func())) {
 	}
 	runtime.MemProfileRate = 0
 	cryptorand.Reader = rand.NewChaCha8([32]byte{})
-	sched.SetCryptoSource(cryptorand.Reader)
 	simulate(plan.Rand(req.Plan.Seed, fmt.Sprint("schedule ", req.Plan.Schedule)).Uint64(), func() {
 		time.Sleep(time.Until(time.UnixMilli(startMs)))
 		go sendHeartbeats()

@@ -6,12 +6,7 @@
 
 package sched
 
-import (
-	_ "crypto/rand" // links the target of SetCryptoSource
-	"io"
-	"runtime"
-	_ "unsafe" // for go:linkname
-)
+import "runtime"
 
 const Deterministic = true
 
@@ -20,6 +15,3 @@ type Process = runtime.SimProcess
 func Simulate(seed uint64, f func()) { runtime.Simulate(seed, f) }
 
 func CollectGarbage() { runtime.SimCollect() }
-
-//go:linkname SetCryptoSource crypto/internal/rand.SetTestingReader
-func SetCryptoSource(io.Reader)

@@ -6,8 +6,6 @@
 
 package sched
 
-import "io"
-
 // Deterministic reports whether the runtime is patched.
 const Deterministic = false
 
@@ -18,10 +16,6 @@ func Simulate(uint64, func()) {
 
 // CollectGarbage frees memory without an effect on the schedule.
 func CollectGarbage() {}
-
-// SetCryptoSource replaces the randomness of key generation, which ignores crypto/rand.Reader, so that TLS traffic replays.
-// testing/cryptotest does that only in test binaries.
-func SetCryptoSource(io.Reader) {}
 
 // Process is a set of goroutines and timers. Each belongs to the process of the goroutine that created it.
 type Process struct{}
