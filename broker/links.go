@@ -55,10 +55,11 @@ func (g slaveGuard) newLinks(cfg *Config) (*innerlink.Links, error) {
 		func(ctx context.Context) []string { return b.replication.SlaveHAHosts(ctx) }), nil
 }
 
-// isWhitelisted reports whether ACL 1.0 lets addr read every topic without a signature, which slaves of 4.x rely on.
+// isWhitelisted reports whether ACL 1.0 lets addr read every topic without a signature, which slaves of 4.x rely on. The
+// whitelist does not replace a required client certificate.
 func (g slaveGuard) isWhitelisted(addr netip.Addr) bool {
 	plain := g.broker.auth.Guard.Plain
-	return plain != nil && plain.IsWhitelisted(netip.AddrPortFrom(addr, 0).String(), "")
+	return plain != nil && !g.broker.cfg.Load().AuthenticatesClients() && plain.IsWhitelisted(netip.AddrPortFrom(addr, 0).String(), "")
 }
 
 // isSlaveRequest reports whether slaves send a request before they connect to the HA port, or periodically.

@@ -22,6 +22,7 @@ func TestEveryServedCodeHasRows(t *testing.T) {
 		covered := map[string]bool{ // Java has none of these
 			"startscrub": true, "getscrubstatus": true, "skipunreadablemessage": true, "readcommitlog": true,
 			"gethistory": true, "getrates": true, "getvoters": true, "updatevoters": true, "reportrejections": true, "forgetslave": true,
+			"updatenamespace": true, "deletenamespace": true, "getnamespaces": true,
 		}
 		for _, f := range slices.Concat(families, transactionRows, liteRows) {
 			if f.to == to {
