@@ -170,6 +170,10 @@ var serverFaults = []fault{
 		await(s.t, "the new master to copy the existing users", func() bool { return strings.Contains(s.run("listUser -b "+b.addr), "app") })
 		s.run("createUser -b MASTER -u newcomer -p secret-of-newcomer")
 	}},
+	{name: "a slave has only the internal credentials", want: "slave-unprotected/broker-a", level: warning, says: "ACL keys", inject: func(s *scene) {
+		s.withACL()
+		s.addBroker("broker-a", append([]string{aclKeys[len(aclKeys)-1]}, slaveKeys...)...)
+	}},
 	{name: "a new replica group has no topics", want: "topics-differ/broker-b", level: warning, says: "lacks 1 topic of broker-a", inject: func(s *scene) {
 		s.alone(defaultThresholds)
 		s.create("", "")

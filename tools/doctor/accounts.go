@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// accounts.go: checks that all masters of a cluster have the same users and ACLs.
+// accounts.go: checks that all masters of a cluster have the same users and ACLs, and that slaves authenticate as their masters do.
 
 package doctor
 
@@ -25,6 +25,28 @@ type accountDifference struct {
 func hasUsers(config map[string]string) bool {
 	return strings.EqualFold(config["authenticationEnabled"], "true") || config["initAuthenticationUser"] != "" ||
 		config["authenticationMetadataProvider"] != ""
+}
+
+// authenticates reports whether a Broker with this configuration rejects unsigned requests.
+func authenticates(config map[string]string) bool {
+	isSet := func(key string) bool { return strings.EqualFold(config[key], "true") }
+	return (isSet("authenticationEnabled") || isSet("aclEnable")) && !isSet("authenticationDryRun")
+}
+
+func slaveUnprotected(s *Snapshot, b *Broker) *Finding {
+	if !b.authenticates || s.Serving(b.Name) != b {
+		return nil
+	}
+	for _, slave := range s.slavesOf(b) {
+		if slave.Err == nil && !slave.authenticates {
+			return &Finding{
+				Level: Warning, What: i18n.T("a slave serves clients without credentials"),
+				Evidence: i18n.T("The master has ACL, but {1} does not. Any trusted host can read the messages that it has replicated.", slave.Addr),
+				Remedy:   i18n.T("Give the slave the master's ACL keys, including innerClientAuthenticationCredentials, and restart it."),
+			}
+		}
+	}
+	return nil
 }
 
 // compareAccounts compares the users and ACLs of each cluster's masters, skipping those that cannot be read.

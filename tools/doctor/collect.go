@@ -168,7 +168,7 @@ func (l *collector) queryBroker(b *Broker) error {
 	if err != nil {
 		return err
 	}
-	b.Config, b.hasUsers = map[string]string{}, hasUsers(config)
+	b.Config, b.hasUsers, b.authenticates = map[string]string{}, hasUsers(config), authenticates(config)
 	_, b.canArchive = config["archiveUrl"]
 	for _, key := range keptKeys {
 		b.Config[key] = config[key]

@@ -58,6 +58,7 @@ var warningRules = []rule{
 	newRule("slave-behind", "A slave lags", "Check its disk and network", brokers(slaveBehind), brokers(slaveSlow)),
 	newRule("scrub-failing", "The scrub cannot read a file", "Check the disk", brokers(scrubFailing)),
 	newRule("replication-async", "A `SYNC_MASTER` does not wait", "Set `inSyncReplicas=2`", brokers(syncMasterDoesNotWait)),
+	newRule("slave-unprotected", "A master has ACL, and its slave does not", "Give the slave the same keys", brokers(slaveUnprotected)),
 	newRule("users-differ", "Masters differ in users or ACLs", "Repeat the missed changes", brokers(accountsDiffer)),
 	newRule("topics-differ", "A master lacks topics", "Run `resources apply`", brokers(topicsDiffer)),
 	newRule("groups-differ", "Masters differ in group settings", "Run `resources apply`", brokers(groupsDiffer)),

@@ -127,6 +127,8 @@ type Broker struct {
 	undecidedErr error
 	freeBytes    Curve
 
+	authenticates bool
+
 	canArchive   bool // it implements reserve.time and expire.after.seconds
 	retention    map[string]topicRetention
 	hasUsers     bool

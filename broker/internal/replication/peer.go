@@ -52,6 +52,9 @@ func (n *node) call(ctx context.Context, addr string, req *protocol.Command) ([]
 		return n.callChunked(ctx, addr, req)
 	}
 	resp, err := n.Cluster.Call(ctx, addr, req)
+	if n.cfg.Credentials.AccessKey == "" && rpc.Rejected(err, protocol.NoPermission) {
+		return nil, fmt.Errorf("%w; give this Broker the ACL keys of %s, including innerClientAuthenticationCredentials", err, addr)
+	}
 	if err != nil {
 		return nil, err
 	}
