@@ -314,6 +314,7 @@ func TestASlaveRelaysTheSignedRequestsOfANamespace(t *testing.T) {
 				cfg.AuthenticationEnabled, cfg.AuthorizationEnabled = true, true
 				cfg.InitAuthenticationUser = `{"username":"root","password":"secret-root"}`
 				cfg.InnerClientCredentials = `{"accessKey":"root","secretKey":"secret-root"}`
+				cfg.InnerLinkPlainAddresses = "127.0.0.1" // the source of all in-memory connections
 			}
 			g.start(m)
 		}
