@@ -151,7 +151,7 @@ func goodRequests(stored, half, givenUp *message.Message) map[int32]goodRequest 
 		protocol.ReadCommitLog:                        {"run=1 slaveId=1 offset=0 size=100", ""},
 		protocol.ForgetSlave:                          {},
 		protocol.UpdateNamespace:                      {"name=prod adopt=true topics=T groups=G", ""},
-		protocol.DeleteNamespace:                      {"name=prod", ""},
+		protocol.DeleteNamespace:                      {"name=prod force=true", ""},
 		protocol.GetNamespaces:                        {"", `{"namespace":"prod","names":["T"]}`},
 		protocol.GetVoters:                            {"", ""},
 		protocol.UpdateVoters:                         {"remove=2", ""},

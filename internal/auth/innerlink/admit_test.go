@@ -34,8 +34,8 @@ func TestRaftPortAdmitsVotersAndProofs(t *testing.T) {
 		voter          string
 		admits         bool
 	}{
-		{"a stranger", end{"", "a", ""}, end{}, "192.0.2.1:1", false},
-		{"a stranger, with tls", end{TLS, "a", ""}, end{}, "192.0.2.1:1", false},
+		{"an unknown host", end{"", "a", ""}, end{}, "192.0.2.1:1", false},
+		{"an unknown host, with tls", end{TLS, "a", ""}, end{}, "192.0.2.1:1", false},
 		{"other credentials", end{"", "a", ""}, end{TLS, "b", ""}, "192.0.2.1:1", false},
 		{"no credentials on either end", end{}, end{TLS, "", ""}, "192.0.2.1:1", false},
 		{"a voter behind NAT, with tls", end{"", "a", ""}, end{TLS, "a", ""}, "192.0.2.1:1", true},
