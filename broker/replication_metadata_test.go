@@ -61,7 +61,11 @@ func (p *virtualPair) commit(group string, offset int64) {
 	p.t.Helper()
 	p.mustCall(protocol.UpdateConsumerOffset, fmt.Sprintf("consumerGroup=%s topic=T queueId=0 commitOffset=%d", group, offset), "")
 	testkit.Eventually(p.t, func() bool { got, _ := p.slave.offsets.Query(group, "T", 0); return got == offset }, "the slave has the offset")
-	synctest.Wait() // it has also reported its metadata version, so the master remembers it
+	testkit.Eventually(p.t, func() bool {
+		saved, _ := vfs.ReadFile(p.masterDisk, "/store/config/slaves.json")
+		return strings.Contains(string(saved), "reportingSlaves")
+	}, "the master remembers that the slave reports its metadata version")
+	synctest.Wait()
 }
 
 func (p *virtualPair) awaitInSync(slaves int) {
