@@ -4,8 +4,11 @@ package broker
 
 import (
 	"bytes"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -21,10 +24,15 @@ import (
 // storeFiles lists the contents of a store, except the election directory.
 var storeFiles = []string{"commitlog", "consumequeue", "index", "config", "checkpoint", "abort", "rocketd.mark", "rocketd.queues"}
 
+// lose moves files away before it deletes them, because a running Broker can add a file to a directory that is being emptied.
 func (m *liveMember) lose(t *testing.T, names ...string) {
-	for _, name := range names {
-		require.NoError(t, os.RemoveAll(filepath.Join(m.dir, name)))
+	trash := t.TempDir()
+	for i, name := range names {
+		if err := os.Rename(filepath.Join(m.dir, name), filepath.Join(trash, strconv.Itoa(i))); !errors.Is(err, fs.ErrNotExist) {
+			require.NoError(t, err)
+		}
 	}
+	require.NoError(t, os.RemoveAll(trash))
 }
 
 // An in-sync replica that has lost files must not become master: the other replicas would truncate their commit logs.
