@@ -28,7 +28,7 @@ func (c *Config) enforcesACL() bool {
 // the ACL 1.0 files, and is for `migrate check`.
 func (c *Config) MustAuthenticate(remote netip.AddrPort) bool {
 	listed, _ := remoting.ParseNetworks("", c.InnerLinkPlainAddresses) // the start reports the error
-	if !c.InnerConfig.Protects(c.enforcesACL() || c.AuthenticatesClients()) || listed.Has(remote.Addr()) {
+	if !c.Protects(c.enforcesACL() || c.AuthenticatesClients()) || listed.Has(remote.Addr()) {
 		return false
 	}
 	acl := auth.Plain{Files: c.plainFiles(vfs.OS, clockwork.NewRealClock(), zerolog.Nop()), Trust: c.Trust}

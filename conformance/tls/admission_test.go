@@ -213,7 +213,7 @@ func TestACLReplacesTheCertificateOnlyForGRPCAndOnRequest(t *testing.T) {
 	defer nc.Close()
 	require.Equal(t, "authority", nc.ConnectionState().PeerCertificates[0].Issuer.CommonName, "the Broker's certificate")
 
-	relay := offsetPort("127.0.0.1:0", int(port))
+	relay := offsetPort("127.0.0.1:0", port)
 	require.False(t, responds(t, nil, relay))
 	require.False(t, responds(t, trusting(), relay))
 	require.True(t, responds(t, known, relay))

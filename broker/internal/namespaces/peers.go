@@ -116,7 +116,7 @@ func (r *Registry) serveQuery(c *remoting.Call) error {
 // Learn makes a master take over the declarations that other masters have, given as the names of their marker topics.
 func (r *Registry) Learn(markers []string) error {
 	if len(markers) == 0 || r.deps.CheckMaster() != nil {
-		return nil
+		return nil //nolint:nilerr // only a master learns, and slaves replicate its markers
 	}
 	for _, marker := range markers {
 		if err := r.learn(marker); err != nil {

@@ -20,7 +20,8 @@ func TestTheNamespacesAreRebuiltOnlyAfterAChange(t *testing.T) {
 		require.NoError(t, err)
 		return known
 	}
-	require.Same(t, fetch(), fetch())
+	first := fetch()
+	require.Same(t, first, fetch())
 	_, err := cl.Call(t.Context(), srv.BrokerAddr(), protocol.NewRequest(protocol.UpdateNamespace, &protocol.UpdateNamespaceHeader{Name: "prod"}))
 	require.NoError(t, err)
 	require.True(t, fetch().Qualifies("prod"))
