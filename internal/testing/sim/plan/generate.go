@@ -149,7 +149,7 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 		return
 	}
 	light := workloadNames(p.Mode, func(w workload.Workload) bool {
-		return p.supports(w) && !w.Heavy && !w.Archive && w.Name != history.Canary && w.Name != workload.Lagging
+		return p.supports(w) && !w.Heavy && !w.Archive && w.Name != history.Canary && w.Name != workload.Lagging && w.Name != "namespaces"
 	})
 	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return p.supports(w) && w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
@@ -165,6 +165,9 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	if r.IntN(16) == 0 {
 		p.Workloads = append(p.Workloads, subset(r, heavy, 1)...)
+	}
+	if slices.Contains(p.Workloads, "admin") { // as one more choice, it would give every fixed seed another plan
+		p.Workloads = append(p.Workloads, "namespaces")
 	}
 	slices.Sort(p.Workloads)
 }
