@@ -98,6 +98,7 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 	scaleOut := b.positions.QueryScaleOut(ctx, cfgs)
 	remark := unsetRemark
 	var changed []*protocol.TopicConfig
+	var moved []string           // the topics whose write queues change
 	queues := map[string]int32{} // each topic's readQueueNums before the change
 	for _, cfg := range cfgs {
 		old, exists := b.topics.Get(cfg.TopicName)
@@ -116,6 +117,11 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 		cfg.Attributes = attributes
 		if !exists {
 			remark = cmp.Or(replaceBatchQueue(cfg), remark)
+		} else {
+			remark = cmp.Or(keepOrderedQueuesReadable(b, old, cfg), remark)
+		}
+		if !exists || old.WriteQueueNums != cfg.WriteQueueNums || (old.Perm^cfg.Perm)&protocol.PermWrite != 0 {
+			moved = append(moved, cfg.TopicName)
 		}
 		if !exists || !sameTopic(old, cfg) {
 			changed = append(changed, cfg)
@@ -144,6 +150,7 @@ func (b *Broker) putTopics(ctx context.Context, c *remoting.Call, cfgs []*protoc
 	}
 	if len(changed) > 0 {
 		b.registrar.Announce(ctx)
+		b.ordering.QueuesChanged(moved...)
 	}
 	for _, topic := range changed {
 		if topic.ReadQueueNums >= queues[topic.TopicName] {

@@ -36,6 +36,7 @@ import (
 	"rocketd/broker/internal/monitor"
 	"rocketd/broker/internal/namespaces"
 	"rocketd/broker/internal/offsetreset"
+	"rocketd/broker/internal/ordering"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/registrar"
@@ -119,7 +120,6 @@ type Broker struct {
 	filters       *metadata.Filters
 	namespaces    *namespaces.Registry
 	static        *statictopic.Table
-	tables        []jsonTable // how to load and save each metadata table
 	clients       *clients.Manager
 	subscriptions *subscriptions.Table
 	positions     *offsetreset.Tracker
@@ -139,6 +139,7 @@ type Broker struct {
 
 	pops         *pop.Service
 	lite         *lite.Service
+	ordering     *ordering.Service
 	transactions *transaction.Service
 	dedup        *dedup.Service
 	stats        *stats.Stats
@@ -158,6 +159,7 @@ type Broker struct {
 // lifecycle records the stages of the Broker's start, in order, and whether it is stopping.
 type lifecycle struct {
 	bootMs   int64
+	tables   []jsonTable                 // how to load and save each metadata table
 	opened   atomic.Bool                 // the store and the metadata are ready for use
 	addr     atomic.Pointer[net.TCPAddr] // set once listenPort is bound
 	ready    chan struct{}               // closed once the ports accept connections
@@ -262,9 +264,10 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 	b.clients.OrderedWaits = clients.NewOrderedWaits(clients.OrderedWaitsDeps{
 		Store: b.Store, Committed: b.offsets.Query, Publish: b.replication.PublishLeases, Clock: b.clock, Log: b.log,
 	})
+	b.ordering = newOrdering(b, &cfg)
 	b.pops = b.newPops(&cfg)
 	b.lite = b.newLite(&cfg)
-	b.tables = b.listTables(&cfg)
+	b.lifecycle.tables = b.listTables(&cfg)
 	b.dedup = b.newDedup(&cfg)
 
 	b.lanes = newLanes(&cfg)

@@ -64,6 +64,9 @@ func (b *Broker) setDrainState(ctx context.Context, c *remoting.Call, state stri
 	}
 	if changed {
 		b.log.Info().Str("state", state).Str("by", c.RemoteAddr()).Msg("the drain state of this replica group has changed")
+		if state != diagnostics.Sealed {
+			defer b.ordering.QueuesChanged(b.store.Topics()...)
+		}
 	}
 	b.registrar.Announce(ctx)
 	return nil

@@ -57,7 +57,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 
 	// The names are the keys of leases.json.
 	features := replication.Features{
-		b.levels.feature(), b.popFeature(), b.orderedPopFeature(), b.transactionFeature(),
+		b.levels.feature(), b.popFeature(), b.orderedPopFeature(), b.transactionFeature(), orderingFeature(b.ordering),
 		{Name: "start offsets", Recover: b.positions.RecoverStarts, Lead: b.positions.RecoverStarts}, // after pops, which recover later offsets
 		{Name: "scale-out", Master: b.positions.RunScaleOutRetries},
 		{Name: "lite deliveries", Master: b.lite.RunExpiry,

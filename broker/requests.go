@@ -115,6 +115,7 @@ func (b *Broker) requests() *remoting.Mux {
 	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
+	orderingRequests(m, b.lanes, b.ordering)
 	b.electionRequests(m, b.lanes)
 	lists := newListGuard(b)
 	b.adminRequests(m, b.lanes, lists)

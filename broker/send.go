@@ -3,12 +3,13 @@
 // SEND_MESSAGE(10), SEND_MESSAGE_V2(310), SEND_BATCH_MESSAGE(320). Sent by producers, and by consumers to %RETRY%
 // topics when CONSUMER_SEND_MSG_BACK failed. Java: SendMessageProcessor, AbstractSendMessageProcessor, HookUtils.
 // Outcomes: Success; FlushDiskTimeout with the full header; SystemError, SystemBusy, MessageIllegal,
-// ServiceNotAvailable, NoPermission, TopicNotExist, SubscriptionGroupNotExist, InvalidParameter.
+// ServiceNotAvailable, NoPermission, TopicNotExist, SubscriptionGroupNotExist, InvalidParameter; PlacementChanged for a Proxy.
 // Deviations: LEDGER.md, send-malformed, earlier-input.
 
 package broker
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"strconv"
@@ -65,7 +66,8 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 		return nil, err
 	}
 	if err := b.drain.CheckSend(h.Topic); err != nil {
-		return nil, err
+		_, moved := b.ordering.Admit(c, h)
+		return nil, cmp.Or(moved, err)
 	}
 	mayPark := b.replication.SendDurability(c.Request()) != 0 || message.IsRetryTopic(h.Topic)
 	if mayPark && b.replication.Pending.Full() {
@@ -76,11 +78,12 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 	if err := b.archive.CheckSend(h.Topic); err != nil && !forwarded {
 		return nil, b.putError(err)
 	}
-	if !known || forwarded || message.IsRetryTopic(h.Topic) || b.store.MayWait(storedBytes(c, h)) {
+	if !known || forwarded || message.IsRetryTopic(h.Topic) || b.store.MayWait(storedBytes(c, h)) || b.ordering.MustWait(c.Request(), h.Topic) {
 		return nil, remoting.Detach(func() (any, error) {
 			if forwarded && wasRecalledIn(b.store, h) {
 				return &protocol.SendResult{}, nil
 			}
+			b.ordering.Await(ctx, c.Request(), h.Topic)
 			topic, err := b.topicForSend(cfg, h)
 			if err != nil {
 				return nil, err
@@ -211,7 +214,8 @@ func (b *Broker) sendTo(ctx context.Context, c *remoting.Call, cfg *Config, h *p
 	}
 	queueID, err := b.sendQueue(c, h, topic)
 	if err != nil {
-		return nil, err
+		_, moved := b.ordering.Admit(c, h)
+		return nil, cmp.Or(moved, err)
 	}
 	if topic.Attributes[attribute.QueueType] == attribute.BatchQueue {
 		return nil, protocol.Errorf(protocol.MessageIllegal,

@@ -12,6 +12,7 @@ import (
 
 	"rocketd/broker/internal/dedup"
 	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/ordering"
 	"rocketd/broker/internal/statictopic"
 	"rocketd/broker/internal/stats"
 	"rocketd/internal/model/rpc"
@@ -36,6 +37,9 @@ type pendingSend struct {
 	static  *statictopic.Queues // nil for an ordinary topic
 
 	dedup dedup.Send
+
+	ticket ordering.Ticket
+	moved  error // the placement has changed since the send was validated
 }
 
 var pendingSendPool = sync.Pool{New: func() any { return new(pendingSend) }}
@@ -56,7 +60,10 @@ func (s *pendingSend) free() {
 }
 
 // enqueueSend queues a validated send, so that storeSends stores it together with the others from its connection.
-func (b *Broker) enqueueSend(ctx context.Context, c *remoting.Call, h *protocol.SendHeader, topic *protocol.TopicConfig, s *pendingSend) error {
+func (b *Broker) enqueueSend(ctx context.Context, c *remoting.Call, h *protocol.SendHeader, topic *protocol.TopicConfig, s *pendingSend) (err error) {
+	if s.ticket, err = b.ordering.Admit(c, h); err != nil {
+		return err
+	}
 	if err := b.replication.CheckEnoughReplicas(); err != nil && !c.Request().IsOneway() { // nobody would see the rejection
 		return err
 	}
@@ -78,6 +85,10 @@ func (b *Broker) storeSends(sends []remoting.Response) {
 		if s.dedup.AllDuplicates() {
 			continue
 		}
+		if s.moved = s.ticket.Begin(); s.moved != nil {
+			s.Err = s.moved
+			continue
+		}
 		if s.batch == nil {
 			single = append(single, &s.Pending)
 			continue
@@ -90,6 +101,9 @@ func (b *Broker) storeSends(sends []remoting.Response) {
 	for i := range sends {
 		a := &sends[i]
 		s := a.Call.Note.(*pendingSend)
+		if s.moved == nil && !s.dedup.AllDuplicates() {
+			s.ticket.End()
+		}
 		a.Call.Note = nil // clear it now: once parked, the call may be completed and reused at any moment
 		a.Header, a.Err = b.sendResult(a.Call, s)
 		s.free()
@@ -99,6 +113,9 @@ func (b *Broker) storeSends(sends []remoting.Response) {
 // sendResult builds the response to a send that the store has accepted or rejected.
 func (b *Broker) sendResult(c *remoting.Call, s *pendingSend) (*protocol.SendResult, error) {
 	b.dedup.Stored(c, &s.dedup, &s.Pending, s.receipts)
+	if s.moved != nil {
+		return nil, s.moved
+	}
 	if s.Err != nil {
 		return nil, b.putError(s.Err)
 	}

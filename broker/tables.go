@@ -108,7 +108,7 @@ func (b *Broker) loadTables(ctx context.Context) error {
 	if err := b.offsets.AdoptOtherFile(); err != nil {
 		return err
 	}
-	for _, t := range b.tables {
+	for _, t := range b.lifecycle.tables {
 		if err := t.load(); err != nil {
 			return err
 		}
@@ -133,10 +133,10 @@ func (b *Broker) loadTables(ctx context.Context) error {
 // tableText responds with a metadata table in its file format.
 func (b *Broker) tableText(_ context.Context, c *remoting.Call, _ *protocol.Empty) (*protocol.Empty, error) {
 	b.replication.OnMetadataRequest(c)
-	index := slices.IndexFunc(b.tables, func(t jsonTable) bool { return t.code == c.Request().Code })
+	index := slices.IndexFunc(b.lifecycle.tables, func(t jsonTable) bool { return t.code == c.Request().Code })
 	var text bytes.Buffer
 	w := bufio.NewWriter(&text)
-	if err := errors.Join(b.tables[index].writeJSON(w), w.Flush()); err != nil {
+	if err := errors.Join(b.lifecycle.tables[index].writeJSON(w), w.Flush()); err != nil {
 		return nil, err
 	}
 	c.SetBody(text.Bytes())
@@ -187,8 +187,8 @@ const finalSaveTimeout = 20 * time.Second
 // runTables saves the metadata tables periodically and once more at shutdown, which leaves no journal.
 func (b *Broker) runTables(ctx context.Context) error {
 	defer b.copyOffsetsForDowngrade()
-	jobs := make([]jsontable.Job, len(b.tables))
-	for i, t := range b.tables {
+	jobs := make([]jsontable.Job, len(b.lifecycle.tables))
+	for i, t := range b.lifecycle.tables {
 		jobs[i] = jsontable.Job{Name: t.name, Every: t.saveInterval, Save: func() error {
 			began := b.clock.Now()
 			err := t.save()

@@ -26,7 +26,7 @@ func TestTheCheckKnowsEveryTable(t *testing.T) {
 	})
 	require.NoError(t, b.loadTables(t.Context()))
 	b.disk.SetFault(nil)
-	require.Len(t, read, len(b.tables))
+	require.Len(t, read, len(b.lifecycle.tables))
 
 	disk := vfs.NewMem()
 	require.NoError(t, disk.MkdirAll("/store/config"))

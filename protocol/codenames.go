@@ -9,6 +9,7 @@ import "strconv"
 // ownRequestNames are the requests that only rocketd has.
 var ownRequestNames = map[int32]string{
 	GetHistory: "GET_HISTORY", GetRates: "GET_RATES", GetVoters: "GET_VOTERS", UpdateVoters: "UPDATE_VOTERS", ForgetSlave: "FORGET_SLAVE",
+	GetPlacement: "GET_PLACEMENT", SyncPlacement: "SYNC_PLACEMENT", ReleaseBroker: "RELEASE_BROKER", GetOrderRisks: "GET_ORDER_RISKS",
 	StartScrub: "START_SCRUB", GetScrubStatus: "GET_SCRUB_STATUS",
 	UpdateNamespace: "UPDATE_NAMESPACE", DeleteNamespace: "DELETE_NAMESPACE", GetNamespaces: "GET_NAMESPACES",
 	SkipUnreadableMessage: "SKIP_UNREADABLE_MESSAGE",
@@ -44,6 +45,7 @@ func ResponseName(code int32) string {
 }
 
 var responseNames = map[int32]string{
+	PlacementChanged:                     "PLACEMENT_CHANGED",
 	LMQQuotaExceeded:                     "LMQ_QUOTA_EXCEEDED",
 	LiteSubscriptionQuotaExceeded:        "LITE_SUBSCRIPTION_QUOTA_EXCEEDED",
 	RPCTimeOut:                           "RPC_TIME_OUT",

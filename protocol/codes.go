@@ -191,6 +191,11 @@ const (
 	GetHistory int32 = 9460
 	GetRates   int32 = 9461
 
+	GetPlacement  int32 = 9462
+	SyncPlacement int32 = 9463
+	ReleaseBroker int32 = 9472
+	GetOrderRisks int32 = 9473
+
 	ReadCommitLog         int32 = 9464
 	ForgetSlave           int32 = 9465
 	ReportRejections      int32 = 9466
@@ -206,6 +211,9 @@ const (
 	DeleteNamespace int32 = 9477
 	GetNamespaces   int32 = 9478
 )
+
+// PlacementChanged is a response code that only rocketd has. Only a Proxy or a Broker gets it, and then repeats its request.
+const PlacementChanged int32 = 9460
 
 // Response codes.
 const (

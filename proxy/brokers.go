@@ -219,6 +219,10 @@ func (l *localBroker) Route(ctx context.Context, topic string, client netip.Addr
 
 // request sends a request to a Broker on behalf of a client.
 func request[T any](ctx context.Context, c *client, broker string, code int32, header *T, body []byte) (*protocol.Command, error) {
+	return handle(ctx, c, broker, newRequest(ctx, code, header, body))
+}
+
+func newRequest[T any](ctx context.Context, code int32, header *T, body []byte) *protocol.Command {
 	const typicalFieldCount = 16
 	who := callerOf(ctx)
 	req := &protocol.Command{Code: code, Language: who.language, Version: compat.Version, Body: body}
@@ -233,9 +237,13 @@ func request[T any](ctx context.Context, c *client, broker string, code int32, h
 	} else if who.scope.qualified && code == protocol.SendMessage {
 		req.SetField(namespace.TranslatedField, who.scope.namespace)
 	}
+	return req
+}
+
+func handle(ctx context.Context, c *client, broker string, req *protocol.Command) (*protocol.Command, error) {
 	resp, err := c.server.Brokers.Handle(c.server.brokerContext(ctx), broker, c, req)
 	if err == nil && resp != nil && !diagnostics.IsNormal(req, resp.Code, failure.OfResponse(resp)) {
-		atomic.StoreInt32(&who.recorded, 1)
+		atomic.StoreInt32(&callerOf(ctx).recorded, 1)
 	}
 	return resp, err
 }

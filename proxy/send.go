@@ -116,7 +116,7 @@ func (s *Server) checkSend(ctx context.Context, req *v2.SendMessageRequest) ([]P
 			return nil, nil, err
 		}
 	}
-	topic, err := s.topic(ctx, name)
+	topic, err := s.topicForSend(ctx, name, messages)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -179,6 +179,9 @@ func orderedParts(topic Part) (parts []Part, _ error) {
 
 // sendWithFailover tries other Brokers if one does not respond, unless the order key fixes the queue.
 func (s *Server) sendWithFailover(ctx context.Context, c *client, topic []Part, m checkedMessage) (*v2.SendResultEntry, error) {
+	if m.isPlaced() {
+		return s.sendPlaced(ctx, c, topic, m)
+	}
 	group := m.orderKey()
 	for {
 		if group == "" {
@@ -221,6 +224,15 @@ func (s *Server) excludeFailed(topic []Part) []Part {
 var physicalQueue = false
 
 func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m checkedMessage) (*v2.SendResultEntry, error) {
+	h := s.sendHeader(part, queue, m)
+	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, m.requestBody())
+	if err != nil {
+		return nil, err
+	}
+	return sendEntry(part, h, m, resp)
+}
+
+func (s *Server) sendHeader(part *Part, queue int32, m checkedMessage) *protocol.SendHeader {
 	h := &protocol.SendHeader{
 		ProducerGroup: part.TopicName, Topic: part.TopicName, DefaultTopicQueueNums: 4,
 		QueueID: queue, BornTimestampMs: s.Clock.Now().UnixMilli(),
@@ -230,10 +242,11 @@ func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m
 		h.BornTimestampMs = born.AsTime().UnixMilli()
 	}
 	h.Logical = &physicalQueue
-	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, m.requestBody())
-	if err != nil {
-		return nil, err
-	}
+	return h
+}
+
+// sendEntry converts a Broker's response to a send.
+func sendEntry(part *Part, h *protocol.SendHeader, m checkedMessage, resp *protocol.Command) (*v2.SendResultEntry, error) {
 	entry := &v2.SendResultEntry{Status: sendStatus(resp)}
 	if _, stored := storedButNotDurable[resp.Code]; resp.Code != protocol.Success && !stored {
 		return entry, nil

@@ -63,6 +63,7 @@ type Server struct {
 	rejections    *diagnostics.Recorder
 
 	sends, receives roundRobin
+	placements      placements
 	watches         watch.Table
 	liteAdds        *rate.Limiter  // limits new lite subscriptions
 	warnings        zerolog.Logger // rate limited, for events that a client can repeat
@@ -117,7 +118,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{
 		Deps: deps, cfg: &cfg, clients: clients{known: map[clientKey]*client{}}, stopped: make(chan struct{}),
 		failedBrokers: ttlcache.New[string, struct{}](wall, avoidFailedBrokerFor, maxFailedBrokers), liteAdds: cfg.liteLimiter(),
-		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
+		warnings: deps.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}), placements: newPlacements(),
 	}
 	s.shutdown, s.beginShutdown = context.WithCancel(context.Background())
 	s.delayLevels, _ = cfg.delayLevels() // Validate has reported the error

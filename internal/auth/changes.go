@@ -39,6 +39,7 @@ var adminRequests = map[int32]func(body []byte) string{
 	protocol.CleanUnusedTopic:                     nil,
 	protocol.DeleteExpiredCommitLog:               nil,
 	protocol.ResetMasterFlushOffset:               nil,
+	protocol.ReleaseBroker:                        nil,
 	protocol.SkipUnreadableMessage:                nil,
 	protocol.PopRollback:                          nil,
 	protocol.ControllerElectMaster:                nil,

@@ -109,9 +109,8 @@ func (c *Client) Relay(ctx context.Context, call *remoting.Call, addr string, re
 
 // OtherMasters returns the addresses of the cluster's other masters, ordered by broker name.
 func (c *Client) OtherMasters(ctx context.Context) (addrs []string, err error) {
-	var info protocol.ClusterInfo
-	req := protocol.NewRequest[protocol.Empty](protocol.GetBrokerClusterInfo, nil)
-	if err := c.deps.NameServers.Query(ctx, req, func(body []byte) error { return fastjson.Unmarshal(body, &info) }); err != nil {
+	info, err := c.clusterInfo(ctx)
+	if err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(info.BrokerAddrTable)) {
@@ -121,6 +120,22 @@ func (c *Client) OtherMasters(ctx context.Context) (addrs []string, err error) {
 		}
 	}
 	return addrs, nil
+}
+
+// Masters returns the address of each registered master by broker name, in all clusters.
+func (c *Client) Masters(ctx context.Context) (map[string]string, error) {
+	info, err := c.clusterInfo(ctx)
+	masters := make(map[string]string, len(info.BrokerAddrTable))
+	for name, group := range info.BrokerAddrTable {
+		masters[name] = group.BrokerAddrs[0]
+	}
+	return masters, err
+}
+
+func (c *Client) clusterInfo(ctx context.Context) (info protocol.ClusterInfo, err error) {
+	req := protocol.NewRequest[protocol.Empty](protocol.GetBrokerClusterInfo, nil)
+	err = c.deps.NameServers.Query(ctx, req, func(body []byte) error { return fastjson.Unmarshal(body, &info) })
+	return info, err
 }
 
 // Members returns the registered Brokers of this replica group by id, as the first responding NameServer knows them.

@@ -33,6 +33,7 @@ const (
 	ReserveTime   = "reserve.time"
 	DedupWindow   = "duplicate.window.seconds"
 	ExpireAfter   = "expire.after.seconds"
+	GroupFailover = "message.group.failover"
 
 	MaxDedupWindowSeconds = 3600
 	MaxExpireAfterSeconds = math.MaxInt32
@@ -54,7 +55,7 @@ type Schema map[string]rule
 // Fixed returns the default of an attribute that can be set only at creation, and "" for any other.
 func (s Schema) Fixed(key string) string { return s[key].fixed }
 
-// Topic has the topic attributes of Apache RocketMQ, and DedupWindow.
+// Topic has the topic attributes of Apache RocketMQ, and DedupWindow, ExpireAfter and GroupFailover.
 var Topic = Schema{
 	QueueType:               {fixed: SimpleQueue, values: []string{SimpleQueue, BatchQueue}},
 	CleanupPolicy:           {fixed: "DELETE", values: []string{"DELETE", Compaction}},
@@ -62,6 +63,7 @@ var Topic = Schema{
 	ReserveTime:             {number: true, min: -1, max: math.MaxInt64},
 	DedupWindow:             {number: true, min: 0, max: MaxDedupWindowSeconds},
 	ExpireAfter:             {number: true, min: 0, max: MaxExpireAfterSeconds},
+	GroupFailover:           {boolean: true},
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 

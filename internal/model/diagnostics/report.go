@@ -110,6 +110,8 @@ type BrokerReport struct {
 	Held       []Held     `json:"held,omitempty"`
 
 	UnreadableWaits []UnreadableWait `json:"unreadableWaits,omitempty"`
+	FenceWaits      []FenceWait      `json:"fenceWaits,omitempty"`
+	Reorderings     []Reordering     `json:"reorderings,omitempty"`
 
 	Replies *ReplyReport `json:"replies,omitempty"` // nil if the Broker does not record them
 

@@ -47,7 +47,8 @@ func containsAny(text string, parts ...string) bool {
 func IsNormal(req *protocol.Command, code int32, cause failure.Cause) bool {
 	switch request := req.Code; code {
 	case protocol.Success, protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved, protocol.PollingTimeout,
-		protocol.QueryNotFound, protocol.ConsumerNotOnline, protocol.GoAway, protocol.ControllerNotLeader, protocol.ControllerMasterStillExist:
+		protocol.QueryNotFound, protocol.ConsumerNotOnline, protocol.GoAway, protocol.ControllerNotLeader, protocol.ControllerMasterStillExist,
+		protocol.PlacementChanged:
 		return true
 	case protocol.NoMessage:
 		return kindOf(request) != RejectedAck

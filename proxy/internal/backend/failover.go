@@ -141,6 +141,9 @@ func (cl *Cluster) Forward(ctx context.Context, broker string, req *protocol.Com
 		} else if unconfirmed != nil {
 			resp, err = unconfirmed, nil
 		}
+		if err != nil && repeatable && req.Code == protocol.SendMessage {
+			err = rpc.NotSentError{Err: err}
+		}
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return resp, err
 		}
