@@ -45,7 +45,7 @@ func (b *Broker) addDiagnostics(c *remoting.Call, runtimeInfo map[string]string)
 	report.Name, report.NameServers = b.cfg.Load().BrokerName, b.registrar.FailingMs()
 	b.subscriptions.Report(report)
 	report.UnreadableWaits = b.clients.OrderedWaits.Report()
-	report.FenceWaits, report.Reorderings = b.ordering.Waits(), b.ordering.Reorderings()
+	report.FenceWaits, report.PlacedTopics, report.Reorderings = b.ordering.Waits(), b.ordering.PlacedTopics(), b.ordering.Reorderings()
 	report.VIPChannel = b.cfg.Load().ListenPort > 2
 	report.ReplicationError, report.Archive = b.replication.SlaveError(), b.archive.Report()
 	report.FormerArchiveTimes, report.Integrity = b.archive.FormerTimes(), b.scrubber.Report()

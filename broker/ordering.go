@@ -13,7 +13,6 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
-	"rocketd/remoting"
 )
 
 func newOrdering(b *Broker, cfg *Config) *ordering.Service {
@@ -42,14 +41,6 @@ func orderingFeature(s *ordering.Service) replication.Feature {
 	}
 }
 
-// orderingRequests registers the requests of internal/ordering.
-func orderingRequests(m *remoting.Mux, l lanes, s *ordering.Service) {
-	remoting.Handle(m, protocol.GetPlacement, l.relay, s.Get, remoting.Needs(protocol.Pub))
-	remoting.Handle(m, protocol.SyncPlacement, l.relay, s.Sync, remoting.NeedsCluster(protocol.Update))
-	remoting.Handle(m, protocol.ReleaseBroker, l.relay, s.Release, remoting.NeedsCluster(protocol.Update))
-	remoting.Handle(m, protocol.GetOrderRisks, l.admin, s.Risks, remoting.NeedsCluster(protocol.Get))
-}
-
 // pullLimit returns the offset at which a pull must stop. Only an orderly push consumer has one: its group reads all queues and
 // commits its offsets, so it reaches every fence.
 func pullLimit(b *Broker, h *protocol.PullHeader) int64 {
@@ -58,6 +49,9 @@ func pullLimit(b *Broker, h *protocol.PullHeader) int64 {
 	}
 	return b.ordering.ReadLimit(h.ConsumerGroup, h.Topic, h.QueueID, h.QueueOffset)
 }
+
+// isFenced reports whether messages wait behind the limit of a read, so that no new message can end its wait.
+func isFenced(offset, limit, maxOffset int64) bool { return limit <= offset && offset < maxOffset }
 
 // keepOrderedQueuesReadable raises the readQueueNums of an update that would strand message groups, and returns a remark if it does.
 func keepOrderedQueuesReadable(b *Broker, old, next *protocol.TopicConfig) (remark string) {

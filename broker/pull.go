@@ -155,10 +155,11 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 		return result, nil
 	}
 	h.QueueOffset = b.positions.PullOffset(c.PeerID(), c.Request(), h)
+	limit := pullLimit(b, h)
 	batch, err := b.readForPull(c.PeerID(), request, holds, !c.Inline() && !p.inline, sub, store.GetRequest{
 		Topic: h.Topic, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(min(max(h.MaxMsgNums, 1), maxPullMessages)), MatchTags: match.tags, MatchExt: match.ext, MatchRecord: match.record,
-		NoWait: true, NoScan: p.heldUntil.IsZero(),
+		NoWait: true, NoScan: p.heldUntil.IsZero(), Bounded: true, End: limit,
 	})
 	mayPark := p.first && h.SysFlag&protocol.PullFlagSuspend != 0
 	if stopsAtDamage(err) {
@@ -192,7 +193,7 @@ func (b *Broker) pullOnce(c *remoting.Call, h *protocol.PullHeader, p pullAttemp
 	} else {
 		batch.Release()
 		b.stats.Miss()
-		if code == protocol.PullNotFound && mayPark && b.park(c, cfg, request, match, batch.held) {
+		if code == protocol.PullNotFound && mayPark && b.park(c, cfg, request, match, batch.held || isFenced(h.QueueOffset, limit, batch.MaxOffset)) {
 			return nil, remoting.Parked
 		}
 	}

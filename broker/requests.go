@@ -9,6 +9,7 @@ import (
 	"context"
 
 	"rocketd/broker/internal/authadmin"
+	"rocketd/broker/internal/ordering"
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/clientnames"
 	"rocketd/internal/clientrelay"
@@ -212,6 +213,14 @@ func (b *Broker) liteRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.GetLiteClientInfo, l.admin, b.lite.ClientInfo, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.GetLiteGroupInfo, l.admin, b.lite.GroupInfo, remoting.Needs(protocol.Get))
 	remoting.Handle(m, protocol.TriggerLiteDispatch, l.admin, b.lite.TriggerDispatch, remoting.Needs(protocol.Update))
+}
+
+// orderingRequests registers the requests of internal/ordering.
+func orderingRequests(m *remoting.Mux, l lanes, s *ordering.Service) {
+	remoting.Handle(m, protocol.GetPlacement, l.relay, s.Get, remoting.Needs(protocol.Pub))
+	remoting.Handle(m, protocol.SyncPlacement, l.relay, s.Sync, remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.ReleaseBroker, l.relay, s.Release, remoting.NeedsCluster(protocol.Update))
+	remoting.Handle(m, protocol.GetOrderRisks, l.admin, s.Risks, remoting.NeedsCluster(protocol.Get))
 }
 
 // electionRequests registers the admin requests that Java's Controller serves, and its notification.

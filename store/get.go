@@ -49,7 +49,12 @@ type GetRequest struct {
 	MatchRecord func(rec []byte) bool     // filter on the encoded message; nil matches all; must not retain rec
 	NoWait      bool                      // return a *Healing error instead of waiting for a repair
 	NoScan      bool                      // return ErrSuspect instead of scanning the commit log for the extent of damage
+	Bounded     bool                      // read as if the queue ended at End
+	End         int64
 }
+
+// stopsAt reports whether the read may not reach an offset.
+func (r *GetRequest) stopsAt(offset int64) bool { return r.Bounded && offset >= r.End }
 
 const (
 	maxGetBytes    = 128 << 20
@@ -240,6 +245,8 @@ func (s *Store) get(r *GetRequest) (*Batch, error) {
 		b.Status = OffsetOverflowOne
 	case r.Offset > b.MaxOffset:
 		b.Status, b.NextOffset = OffsetOverflowBadly, s.corrected(r.Offset, b.MaxOffset)
+	case r.stopsAt(r.Offset):
+		b.Status = OffsetOverflowOne
 	case r.Offset < in.local.First:
 		if err := vfs.Guard(func() error { return s.collectArchived(in, r, b) }); err != nil {
 			return nil, err
@@ -285,6 +292,9 @@ func (s *Store) collect(q *queue, r *GetRequest, b *Batch) error {
 	}
 	scan := int64((max(s.config().MaxFilterMessageSize, r.MaxMsgs*cqEntryBytes) + cqEntryBytes - 1) / cqEntryBytes)
 	stop := min(b.MaxOffset, r.Offset+scan)
+	if r.stopsAt(stop) {
+		stop = r.End
+	}
 	logEnd := s.readable()
 	skipBelow := int64(-1) // entries below this commit log offset point to deleted segments
 

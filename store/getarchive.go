@@ -68,7 +68,7 @@ func (s *Store) collectArchived(in reach, r *GetRequest, b *Batch) error {
 	}
 	b.Status = NoMatchedMessage
 	var run []byte // the last buffer, if it ends where rest begins
-	for len(rest) > 0 && message.RecordQueueOffset(rest) == b.NextOffset {
+	for len(rest) > 0 && message.RecordQueueOffset(rest) == b.NextOffset && !r.stopsAt(b.NextOffset) {
 		rec := rest[:message.RecordSize(rest)]
 		if b.Count > 0 && (b.Count >= min(r.MaxMsgs, cfg.MaxTransferCountOnMessageInMemory) || b.Bytes+len(rec) > maxBytes) {
 			break

@@ -11,6 +11,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -236,4 +237,15 @@ func (s *Service) writeQueues(name string) int32 {
 func (s *Service) PlacedQueues(name string) (queues int32, placed bool) {
 	p := &s.stateOf(name).Placement
 	return p.On(s.BrokerName), p.Version > 0
+}
+
+// PlacedTopics returns the sorted names of the topics whose placement has queues.
+func (s *Service) PlacedTopics() (names []string) {
+	for name, t := range s.topics.All() {
+		if len(t.state.Load().Placement.Queues) > 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

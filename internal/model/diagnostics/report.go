@@ -111,6 +111,7 @@ type BrokerReport struct {
 
 	UnreadableWaits []UnreadableWait `json:"unreadableWaits,omitempty"`
 	FenceWaits      []FenceWait      `json:"fenceWaits,omitempty"`
+	PlacedTopics    []string         `json:"placedTopics,omitempty"` // their message groups have a placement
 	Reorderings     []Reordering     `json:"reorderings,omitempty"`
 
 	Replies *ReplyReport `json:"replies,omitempty"` // nil if the Broker does not record them
