@@ -88,7 +88,7 @@ func (r *reviewer) findNewQueue(s *sample) (evidence i18n.Phrase) {
 
 // queueAdded is only a note, because a new key can also be the first to use a queue.
 func queueAdded(s *Snapshot, r reader) *Finding {
-	if r.newQueue.IsZero() || !s.isOrderly(r.group) {
+	if r.newQueue.IsZero() || !s.isOrderly(r.group) || s.isPlaced(r.Name) {
 		return nil
 	}
 	return note(i18n.T("producers have started to use another queue"), r.newQueue,

@@ -123,6 +123,7 @@ func (l *collector) queryGroups() {
 	l.findBlockages()
 	l.findMismatches()
 	l.findOrderedWaits()
+	l.findFenceWaits()
 	l.sumFailures()
 	slices.SortStableFunc(l.Groups, func(a, b *Group) int { return cmp.Compare(len(b.Silent), len(a.Silent)) })
 	for _, g := range l.Groups {

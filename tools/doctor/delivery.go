@@ -170,6 +170,7 @@ func orderBroken(s *Snapshot, r reader) *Finding {
 		return observation(i18n.T("consumes {1} concurrently, in any order", r.Name), evidence,
 			i18n.T("Use an orderly listener or, for gRPC and POP consumers, updateSubGroup --keep -o true.")).noteIf(settings == nil)
 	case !orderly && settings == nil:
+	case s.isPlaced(r.Name) && !slices.ContainsFunc(split, func(m *sampled) bool { return !m.has(message.PropShardingKey) }):
 	case len(split) > 0:
 		return r.observe(split, i18n.T("messages with the same key are in different queues"), selectQueue)
 	case !selectsByKey && !r.messages[0].has(message.PropShardingKey) && roundRobin(r.messages):

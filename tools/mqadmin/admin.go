@@ -231,6 +231,7 @@ Further commands in rocketd:
    doctor                              Diagnose the cluster, or one consumer group or topic.
    voters                              List, add, remove or replace election voters or controllers.
    drainBroker                         Empty a replica group before it is removed.
+   releaseBroker                       Stop ordered messages from waiting for a replica group that is gone for good.
    scrub                               Check all files of Brokers for damage, and wait for the repairs.
    resources                           Export, compare or apply a file of topics, groups and users.
    updateNamespace                     Declare a namespace, which then has its own topics and groups.
@@ -266,6 +267,7 @@ func Names() []string {
 func allCommands() []*command {
 	own := []*command{
 		doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand(), scrubCommand(), skipUnreadableCommand(),
+		releaseBrokerCommand(),
 		resolveTransactionCommand(), updateNamespaceCommand(), deleteNamespaceCommand(), namespaceListCommand(),
 	}
 	return slices.Concat(commands, plainACLCommands(), own)

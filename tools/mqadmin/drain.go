@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // drain.go: the command drainBroker, which empties a replica group before it is removed. Only rocketd has it. The state
-// is stored on the Broker, so the command can be repeated. Codes: 11, 14, 17, 21, 28, 30, 31, 105, 106.
+// is stored on the Broker, so the command can be repeated. Codes: 11, 14, 17, 21, 28, 30, 31, 105, 106, 9472, 9473.
 
 package mqadmin
 
@@ -136,6 +136,9 @@ func (d *drainSession) round() error {
 		return err
 	}
 	if d.o.has("undo") {
+		if r.State != diagnostics.NotDraining {
+			d.warnOfReorderingInCluster()
+		}
 		if err = d.set(addr, diagnostics.NotDraining); err == nil {
 			d.printf("%s is not draining.\n", d.BrokerName)
 		}
@@ -160,11 +163,23 @@ func (d *drainSession) round() error {
 	if d.emptyAt = fmt.Sprint(addr, " ", r.LogEnd); d.emptyAt != emptyAt {
 		return errors.New("nothing remains; checking again")
 	}
+	if err := d.release(); err != nil {
+		d.warn(fmt.Errorf("warning: after you have removed %s, run mqadmin releaseBroker -b %s: %w", d.BrokerName, d.BrokerName, err))
+	}
 	if d.Drained = true; len(d.Abandoned) > 0 {
 		d.printLines("Abandoned:\n" + listRemaining(d.Abandoned, len(d.Abandoned)))
 	}
 	d.printf("%s is drained, and can be removed.\n", d.BrokerName)
 	return nil
+}
+
+// release lets ordered groups pass the Broker's fences after its removal, as in a replay.
+func (d *drainSession) release() error {
+	info, err := d.Clusters()
+	if err == nil {
+		_, err = d.releaseOnOthers(inCluster(info, clusterOf(info, d.BrokerName)), d.BrokerName)
+	}
+	return err
 }
 
 // query finds the master, and returns its address and report.
@@ -219,6 +234,7 @@ func (d *drainSession) advance(addr string, r *diagnostics.DrainReport) error {
 		if err := d.checkOtherWriters(addr, true); err != nil {
 			return err
 		}
+		d.warnOfReordering("", addr)
 		return cmp.Or(d.set(addr, diagnostics.Draining), errors.New("removed from the producers' topic routes"))
 	}
 	if r.State != d.stored { // the request that set it may have failed before the slaves had it

@@ -62,6 +62,7 @@ func updateTopic(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
+	s.warnIfQueuesMove(cfg.TopicName, configs)
 	if err := s.eachBroker(masters, func(addr string) error {
 		if err := s.replaceTopic(o, addr, configs[addr]); err != nil {
 			return err
@@ -177,6 +178,7 @@ func (s *session) updateTopicAt(o parsedOptions) error {
 		return err
 	}
 	cfg := configs[addr]
+	s.warnIfQueuesMove(cfg.TopicName, configs)
 	if err := s.replaceTopic(o, addr, cfg); err != nil {
 		return err
 	}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// ordering.go: the command releaseBroker, and the warning before a change that may reorder messages. Only rocketd has them.
+// Codes: 106, 9472, 9473.
+
+package mqadmin
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"rocketd/protocol"
+	"rocketd/tools/adminclient"
+)
+
+func releaseBrokerCommand() *command {
+	return &command{
+		name: "releaseBroker", class: "ReleaseBrokerSubCommand", run: releaseBroker, strict: true,
+		text:    "Stop ordered messages from waiting for a replica group that is gone for good.",
+		options: []option{{short: "b", long: "brokerName", arg: true, required: true, text: "The name of the replica group"}},
+	}
+}
+
+// releasedBroker is the result of releaseBroker.
+type releasedBroker struct {
+	BrokerName string   `json:"brokerName"`
+	Topics     []string `json:"topics"`
+}
+
+func releaseBroker(s *session, o parsedOptions) error {
+	name := o.text("b")
+	info, err := s.Clusters()
+	if err != nil {
+		return err
+	}
+	if addr := info.BrokerAddrTable[name].BrokerAddrs[adminclient.MasterID]; addr != "" {
+		if _, err := s.Send(addr, adminclient.Request(protocol.GetBrokerConfig, protocol.Empty{})); err == nil {
+			return fmt.Errorf("%s is running at %s, so nothing was released; empty it with drainBroker instead", name, addr)
+		}
+	}
+	topics, failures := s.releaseOnOthers(info, name)
+	if len(topics) == 0 && failures == nil {
+		return fmt.Errorf("no topic waits for a replica group named %q; nothing was released", name)
+	}
+	if failures != nil {
+		return fmt.Errorf("%s is not released everywhere; repeat the command: %w", name, failures)
+	}
+	s.printf("Ordered groups and message groups no longer wait for %s in %s.\n", name, strings.Join(topics, ", "))
+	return s.report(releasedBroker{name, topics})
+}
+
+// releaseOnOthers sends RELEASE_BROKER to all other masters, and returns the topics that named the Broker.
+func (s *session) releaseOnOthers(info *protocol.ClusterInfo, name string) (topics []string, failures error) {
+	for _, other := range slices.Sorted(maps.Keys(info.BrokerAddrTable)) {
+		addr := info.BrokerAddrTable[other].BrokerAddrs[adminclient.MasterID]
+		if other == name {
+			continue
+		}
+		if addr == "" {
+			failures = errors.Join(failures, fmt.Errorf("%s has no master", other))
+			continue
+		}
+		req := adminclient.Request(protocol.ReleaseBroker, protocol.ReleaseBrokerHeader{Broker: name})
+		got, err := adminclient.Decode[protocol.ReleasedTopics](s.CallBroker(addr, req))
+		if err == nil {
+			topics = append(topics, got.Topics...)
+		} else if adminclient.CodeOf(err) != protocol.RequestCodeNotSupported { // nothing waits on such a Broker
+			failures = errors.Join(failures, fmt.Errorf("%s: %s", other, adminclient.ReasonOf(err)))
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics), failures
+}
+
+// warnOfReordering names the ordered groups whose messages a change may reorder. topic is empty for all topics of the Brokers.
+// A Broker that cannot tell, such as Apache RocketMQ, causes no warning.
+func (s *session) warnOfReordering(topic string, addrs ...string) {
+	groups := map[string][]string{}
+	for _, addr := range addrs {
+		got, err := adminclient.Decode[protocol.OrderRisks](s.CallBroker(addr, adminclient.Request(protocol.GetOrderRisks, protocol.OrderRisksHeader{Topic: topic})))
+		if err != nil {
+			continue
+		}
+		for _, risk := range got.Risks {
+			groups[risk.Topic] = append(groups[risk.Topic], risk.Groups...)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		slices.Sort(groups[name])
+		s.warn(fmt.Errorf("warning: this change moves keys of %s to other queues, and its producers choose their queues themselves, so %s may consume "+
+			"messages out of order. To keep the order, stop the producers, wait until consumerProgress shows no lag, make the change, and start the producers again",
+			name, strings.Join(slices.Compact(groups[name]), ", ")))
+	}
+}
+
+// warnIfQueuesMove precedes an update of a topic, given as its new configuration by Broker address.
+func (s *session) warnIfQueuesMove(topic string, configs map[string]*protocol.TopicConfig) {
+	route, err := s.Route(topic)
+	if err != nil {
+		return // the topic is new, or there is no NameServer
+	}
+	writable := func(perm, queues int32) int32 {
+		if !isWritable(perm, queues) {
+			return 0
+		}
+		return queues
+	}
+	before := map[string]int32{}
+	for _, q := range route.QueueDatas {
+		before[q.BrokerName] = writable(q.Perm, q.WriteQueueNums)
+	}
+	for addr, cfg := range configs {
+		if before[masterOf(route, addr)] == writable(cfg.Perm, cfg.WriteQueueNums) {
+			continue
+		}
+		var masters []string
+		for _, b := range route.BrokerDatas {
+			if master := b.BrokerAddrs[adminclient.MasterID]; master != "" {
+				masters = append(masters, master)
+			}
+		}
+		s.warnOfReordering(topic, masters...)
+		return
+	}
+}
+
+// warnOfReorderingInCluster precedes the undo of a drain, which moves keys away from all other masters.
+func (d *drainSession) warnOfReorderingInCluster() {
+	info, err := d.Clusters()
+	if err != nil {
+		return
+	}
+	var masters []string
+	for _, b := range inCluster(info, clusterOf(info, d.BrokerName)).BrokerAddrTable {
+		if master := b.BrokerAddrs[adminclient.MasterID]; master != "" {
+			masters = append(masters, master)
+		}
+	}
+	d.warnOfReordering("", masters...)
+}
+
+// inCluster returns the replica groups of one cluster.
+func inCluster(info *protocol.ClusterInfo, cluster string) *protocol.ClusterInfo {
+	groups := maps.Clone(info.BrokerAddrTable)
+	maps.DeleteFunc(groups, func(_ string, b protocol.BrokerData) bool { return b.Cluster != cluster })
+	return &protocol.ClusterInfo{BrokerAddrTable: groups}
+}
