@@ -24,6 +24,7 @@ const (
 	checkedCommit     = "commit"      // confirmed offset commits that no failure was allowed to undo
 	checkedAck        = "ack"         // POP acks that no failure was allowed to undo
 	checkedOrder      = "order"       // messages of ordered groups
+	checkedKeyOrder   = "key-order"   // messages that follow one of their message group in another queue
 	checkedLock       = "lock"        // granted queue locks
 	checkedReset      = "reset"       // offset resets that had to take effect
 	checkedMetadata   = "metadata"    // reads of an entry after a change that no failure was allowed to undo
@@ -46,7 +47,7 @@ var minimums = map[string]int{
 	checkedSend: 5000, checkedDelivery: 1000, checkedFailover: 10, checkedActing: 5,
 	checkedLoss: 10000, checkedRecall: 200, checkedCommit: 500, checkedAck: 500, checkedOrder: 100, checkedLock: 10, checkedReset: 10,
 	checkedMetadata: 20, checkedArchive: 10, checkedReplicated: 50, checkedDrain: 3, ReadySync: 5, SlowSlave: 5,
-	checkedDefaults: 2000, checkedUnreadable: 10, checkedSkip: 3, Repair: 30, DamagedSlave: 2,
+	checkedDefaults: 2000, checkedUnreadable: 10, checkedSkip: 3, Repair: 30, DamagedSlave: 2, checkedKeyOrder: 20,
 }
 
 // Counts are the totals of one or more histories.

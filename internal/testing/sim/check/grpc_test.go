@@ -41,6 +41,18 @@ func TestMessagesWhoseQueueAProxyChoseAreOrderedAsStored(t *testing.T) {
 	}
 }
 
+func TestAMessageGroupIsOrderedAcrossQueues(t *testing.T) {
+	const overtaken = "; 3 consume n broker=b; 4 consume m"
+	for events, want := range map[string]Kind{
+		"1 send m class=proxied value=k; 2 send n class=proxied value=k" + overtaken:                 Order,
+		"1 send m class=proxied value=k; 2 send n class=proxied value=other" + overtaken:             "",
+		"1 send m class=proxied value=k for=1.5; 2 send n class=proxied value=k" + overtaken:         "",
+		"1 send m class=proxied value=k outcome=unknown; 2 send n class=proxied value=k" + overtaken: "",
+	} {
+		require.Equal(t, want, violatedBy(t, history.Subscription{Pop: true, Ordered: true}, events), events)
+	}
+}
+
 func TestNoFaultExcusesAWrongResponse(t *testing.T) {
 	require.Empty(t, violatedBy(t, history.Subscription{}, "1 expect denial"))
 	require.Equal(t, WrongResponse, violatedBy(t, history.Subscription{}, "1 !kill; 1 expect denial value=accepted"))

@@ -36,8 +36,34 @@ func (c *checker) checkOrder() {
 				sequences[key] = append(sequences[key], m)
 			}
 		}
+		c.checkKeyOrder(s)
 		if s.Pop {
 			c.checkOrderedPops(s.Group)
+		}
+	}
+}
+
+// checkKeyOrder verifies that a group has processed each message after those of its message group that were acknowledged before
+// it was sent, in whichever queues they are.
+func (c *checker) checkKeyOrder(s history.Subscription) {
+	type processed struct{ send, ack *history.Op }
+	keys := map[string][]processed{}
+	for _, m := range c.messages { // in the order of their sends
+		ack := m.first(func(op *history.Op) bool { return op.Kind == history.Ack && op.Group == s.Group && !isDeadLetter(op) })
+		if ack == nil || m.send == nil || m.send.Value == "" || m.send.Queue.Topic != s.Topic {
+			continue
+		}
+		earlier := keys[m.send.Value]
+		for _, e := range earlier {
+			if e.send.End < m.send.Start && e.ack.Start > ack.Start {
+				c.report(Order, e.ack, "was processed by group %s after %s, a later message of the message group %s", s.Group, m.send.Subject, m.send.Value)
+			}
+		}
+		if n := len(earlier); n > 0 && earlier[n-1].ack.Queue != ack.Queue {
+			c.counts.Checks[checkedKeyOrder]++
+		}
+		if succeeded(m.send) {
+			keys[m.send.Value] = append(earlier, processed{m.send, ack})
 		}
 	}
 }

@@ -125,7 +125,7 @@ type Op struct {
 	Lease time.Duration
 	// Receipt is the same in a Deliver by POP and in the Ack and Extend operations that follow from it.
 	Receipt int
-	Value   string
+	Value   string // of a Send: the message group, if its order is promised across queues
 	Detail  string // the server's address, and after a space the error
 
 	Deletion bool // of a Set: it deletes a topic or group, which no failure may undo

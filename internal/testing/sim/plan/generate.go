@@ -149,7 +149,8 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 		return
 	}
 	light := workloadNames(p.Mode, func(w workload.Workload) bool {
-		return p.supports(w) && !w.Heavy && !w.Archive && w.Name != history.Canary && w.Name != workload.Lagging && w.Name != "namespaces"
+		return p.supports(w) && !w.Heavy && !w.Archive &&
+			!slices.Contains([]string{history.Canary, workload.Lagging, workload.KeyOrder, "namespaces"}, w.Name)
 	})
 	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return p.supports(w) && w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
@@ -168,6 +169,9 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	if slices.Contains(p.Workloads, "admin") { // as one more choice, it would give every fixed seed another plan
 		p.Workloads = append(p.Workloads, "namespaces")
+	}
+	if p.Seed >= FirstDamageSeed && r.IntN(6) < p.Groups*p.Groups { // the fixed seeds keep their plans
+		p.Workloads = append(p.Workloads, workload.KeyOrder)
 	}
 	slices.Sort(p.Workloads)
 }

@@ -18,7 +18,7 @@ const drainTimeout = 100 * time.Second
 
 // Drainable are the workloads whose consumers keep running and report their progress to the Brokers. The operator
 // abandons the messages of the others.
-var Drainable = []string{"plain", "batch", "dedup", "delay", "scheduled", "recall", "transaction", "retry", "rebalance", "pop", "pop-ordered"}
+var Drainable = []string{"plain", "batch", "dedup", "delay", "scheduled", "recall", "transaction", "retry", "rebalance", "pop", "pop-ordered", KeyOrder}
 
 // DrainBroker stops the producers, drains a replica group, and makes it writable again.
 func (c *Clients) DrainBroker(broker string) error {

@@ -76,6 +76,9 @@ func (c *client) toGRPC(m *outgoing) *v2.Message {
 	}
 	if roles[c.topic].messageType == "FIFO" {
 		system.MessageType, system.MessageGroup = v2.MessageType_FIFO, new(fmt.Sprint("group", c.intN(8)))
+		if c.topic == KeyOrder {
+			m.Value = system.GetMessageGroup()
+		}
 	}
 	if m.sysFlag&message.FlagCompressed != 0 {
 		system.BodyEncoding = v2.Encoding_GZIP

@@ -98,6 +98,7 @@ var workloads = []Workload{
 	{Name: "pop", start: pop},
 	{Name: "pop-latest", start: popLatest, Keys: map[string]string{"accessMessageInMemoryMaxRatio": "0"}}, // no queue is young
 	{Name: "pop-ordered", start: popOrdered},
+	{Name: KeyOrder, start: keyOrder},
 	{Name: "lite", start: lite, Keys: lightKeys},
 	{Name: "reset", start: reset},
 	{Name: "recreate", start: recreate},
