@@ -91,7 +91,7 @@ func (b *Broker) newPops(cfg *Config) *pop.Service {
 			return messageFilter{tags: f.Tags, record: f.Record, wakes: f.Wakes}.arrival(b.store)
 		},
 
-		Positions: b.positions, EnsureTopic: b.ensureTopic,
+		Positions: b.positions, ReadLimit: b.ordering.ReadLimit, EnsureTopic: b.ensureTopic,
 		Schedule: func(m *message.Message, deliverMs string) error {
 			return b.scheduleByTimer(m, &timerProps{deliverMs: deliverMs})
 		},

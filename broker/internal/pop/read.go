@@ -205,6 +205,8 @@ func (t *request) readQueue(topic string, queueID int32) {
 		return
 	}
 	if batch.Count == 0 {
+		// The pop has met its ReadLimit, which may rise before the pop is parked.
+		at.busy = batch.Status == store.OffsetOverflowOne && from < batch.MaxOffset && t.ordered && !t.isHeldAt(q)
 		defer batch.Release()
 	}
 	t.more = t.more || (batch.Count == 0 && batch.NextOffset > from && batch.NextOffset < batch.MaxOffset && !t.isHeldAt(q))
@@ -215,7 +217,7 @@ func (t *request) readQueue(topic string, queueID int32) {
 		}
 		return
 	}
-	if !t.inAside || !t.isHeldAt(q) {
+	if (!t.inAside || !t.isHeldAt(q)) && !t.isFenced(q, batch.NextOffset) {
 		t.rest += max(batch.MaxOffset-batch.NextOffset, 0)
 	}
 	if batch.Count > 0 {
@@ -272,9 +274,14 @@ func (t *request) unlock(q Queue) {
 		return
 	}
 	_, end, _ := t.s.store.QueueRange(q.Topic, q.QueueID)
-	if offset, _ := t.s.Offsets.Query(q.Group, q.Topic, q.QueueID); offset < end && !t.blocked(q, "") {
+	if offset, _ := t.s.Offsets.Query(q.Group, q.Topic, q.QueueID); offset < end && !t.blocked(q, "") && !t.isFenced(q, offset) {
 		t.s.wakePop(q)
 	}
+}
+
+// isFenced reports whether an ordered group may not read at an offset yet.
+func (t *request) isFenced(q Queue, offset int64) bool {
+	return t.ordered && t.s.ReadLimit != nil && t.s.ReadLimit(q.Group, q.Topic, q.QueueID, offset) <= offset
 }
 
 // read reads from an offset or, if that is out of range, from the nearest valid one.
@@ -301,6 +308,9 @@ func (t *request) read(q Queue, offset int64) (batch *store.Batch, from int64, e
 }
 
 func (t *request) getOwn(r store.GetRequest) (batch *store.Batch, err error) {
+	if t.ordered && t.s.ReadLimit != nil {
+		r.Bounded, r.End = true, t.s.ReadLimit(t.h.ConsumerGroup, r.Topic, r.QueueID, r.Offset)
+	}
 	batch, t.foreign, err = GetOwn(t.s.store.Get, t.h.ConsumerGroup, r)
 	if err == nil && batch.Unreadable > 0 && t.ordered {
 		err = t.s.OrderedWaits.Hold(t.h.ConsumerGroup, r, batch)
@@ -446,7 +456,7 @@ func (t *request) missedMessages(attemptID string) bool {
 			return true
 		}
 		offset, _ := t.s.Offsets.Query(l.Group, l.Topic, l.QueueID)
-		if l.busy && !t.isHeldIn(l.Topic) && end > offset && !t.s.queues.Taken(l.Queue) && !t.blocked(l.Queue, attemptID) {
+		if l.busy && !t.isHeldIn(l.Topic) && end > offset && !t.s.queues.Taken(l.Queue) && !t.blocked(l.Queue, attemptID) && !t.isFenced(l.Queue, offset) {
 			return true
 		}
 	}

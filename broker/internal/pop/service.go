@@ -92,6 +92,8 @@ type Deps struct {
 	Accounting Accounting
 
 	OrderedWaits *clients.OrderedWaits
+	// ReadLimit returns the offset at which an ordered pop must stop. It may be nil.
+	ReadLimit func(group, topic string, queueID int32, from int64) (end int64)
 
 	// HandingOver reports whether the next master may not learn of a pop. A woken pop then times out.
 	HandingOver func() bool
