@@ -51,6 +51,16 @@ var grpcLedger = []Entry{
 	{"grpc-go-ack", "grpc", Deliberate, "If the AckMessage of a Go client fails because of an outage or overload, the call ends with the gRPC error INTERNAL instead of a status in the response.", "The Go simple consumer ignores the status, and would report a lost acknowledgement as a success.", nil},
 	{"proxy-remoting-errors", "grpc", Deliberate, "A write for a Broker that has only slaves gets SERVICE_NOT_AVAILABLE. The route of TBW102 needs no permission.", "Older producers do not retry a slave's SYSTEM_BUSY. Producers need that route to auto-create a topic, and a NameServer gives it to anyone.", nil},
 	{"proxy-keeps-brokers", "grpc", Deliberate, "The Proxy keeps a Broker in topic routes for up to 35 s while a restarted NameServer lacks it, and a replica group for up to 10 s while it lacks its master. Apache RocketMQ uses each response as it is.", "FIFO message groups and lite topics would move to other queues, and lose their order.", nil},
+	{"order-placement", "grpc", Deliberate,
+		"The Brokers of a topic agree on the queue of each message group, for all SDKs and both Proxy modes. A FIFO send waits for its Broker, " +
+			"and then fails, unless the topic has the additional attribute message.group.failover=true (docs/ordering.md). In Apache RocketMQ the " +
+			"queue follows the current route, and in local mode also the SDK's hash.",
+		"A restart, or producers in two languages, would reorder a message group.", nil},
+	{"order-fence", "grpc", Deliberate,
+		"After a change of such a topic's write queues, ordered pops and orderly push consumers get later messages only when their group has " +
+			"committed all earlier ones on all Brokers, or the additional command mqadmin releaseBroker has released a Broker that is down. An update " +
+			"of the topic does not lower readQueueNums below the queues that are in use or unconsumed. Apache RocketMQ applies a change at once.",
+		"The new queue of a message group would overtake its old one.", nil},
 	{"proxy-order-conf", "grpc", Deliberate,
 		"A topic's orderConf also applies to a Proxy in local mode, and is in the routes of the remoting port. A Broker in it that has no " +
 			"master keeps its message groups, whose sends fail, and a malformed value fails only sends " +
