@@ -114,16 +114,16 @@ func (s *Service) beginCheck(t *topic, queues int32) (in intent, claim int64, du
 	switch {
 	case t.running:
 	case st.Placement.Version == 0:
-		due = t.used && (!t.checkedInUse || t.claim != t.checkedClaim || age >= routeInterval)
+		due = t.used && (!t.checkedInUse || t.claim != t.checkedClaim || age >= peersInterval || (t.failure != nil && age >= retryInterval))
 	case !st.isActive():
 		due = age >= retryInterval && s.Clock.Since(t.sealedAt) >= sealTime
 	case t.checkedQueues != queues, t.claim != t.checkedClaim, s.Clock.Since(t.peersAt) >= peersInterval:
 		due = true
 	case t.requested, len(st.Fences) > 0 && t.peersAt.Before(t.sealedAt): // a new fence may wait for Brokers without messages
 		due = age >= retryInterval
-	case len(placed) == 0, t.failure != nil:
-		due = age >= routeInterval && (t.used || t.failure != nil)
-	case placed[0].Broker == s.BrokerName && age >= routeInterval:
+	case t.failure != nil:
+		due = age >= routeInterval
+	case len(placed) > 0 && placed[0].Broker == s.BrokerName && age >= routeInterval:
 		t.running = true
 		return intent{}, t.claim, true
 	}
