@@ -17,6 +17,7 @@ import (
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
 	mq "github.com/apache/rocketmq-clients/golang/v5"
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
@@ -311,6 +312,7 @@ func TestAnOrderlyRemotingConsumerWaitsAtAChange(t *testing.T) {
 		k.sendRounds(send, 1)
 		return k.storedOn(k.other) > 0
 	})
+	rlog.SetLogLevel("fatal")
 	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(primitive.NamesrvAddr{k.Names.Addr}), consumer.WithGroupName(unique(t, "group")),
 		consumer.WithInstance(unique(t, "instance")), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithConsumerOrder(true))
 	require.NoError(t, err)
@@ -356,6 +358,27 @@ func TestAChangeThatReordersRemotingProducersIsReported(t *testing.T) {
 	})
 	out, _ = k.tryAdmin("drainBroker", "-b", "broker-a", "--timeout", "1s")
 	require.Contains(t, out, group+" may consume messages out of order")
+}
+
+// While a Broker of Apache RocketMQ has queues of the topic, sends and deliveries work as without a placement.
+func TestATopicOnAJavaBrokerHasNoPlacement(t *testing.T) {
+	t.Parallel()
+	target.Require(t, target.Java)
+	k := newKeyed(t, false)
+	java, err := k.AddMaster(target.Java, "broker-c", nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = java.Kill() })
+	await(t, "the registration of broker-c", func() bool { return strings.Contains(k.admin("clusterList"), "broker-c") })
+	send, group := k.goProducer(), unique(t, "group")
+	k.admin("updateSubGroup", "-c", "DefaultCluster", "-g", group, "-o", "true")
+	k.sendRounds(send, 1)
+	k.setQueues(java, 2)
+	got := k.consume(group, instantly)
+	await(t, "messages on broker-c", func() bool {
+		k.sendRounds(send, 1)
+		return k.storedOn(java) > 0
+	})
+	got.wait(t, k.total())
 }
 
 func TestLocalModeKeepsTheBrokerThatTheGoSDKChooses(t *testing.T) {

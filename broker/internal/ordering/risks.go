@@ -52,7 +52,8 @@ func (r *risks) takeChanged() []string {
 // QueuesChanged notes that the write queues of some topics have changed on this Broker. Topics without consumers cost nothing.
 func (s *Service) QueuesChanged(names ...string) {
 	for _, name := range names {
-		if !message.IsRetryTopic(name) && !message.IsSystemTopic(name) && len(s.Offsets.GroupsOf(name)) > 0 {
+		if !message.IsRetryTopic(name) && !message.IsSystemTopic(name) && !strings.HasPrefix(name, message.LMQPrefix) &&
+			len(s.Offsets.ResumeOffsets(name)) > 0 {
 			s.risks.mu.Lock()
 			s.risks.changed[strings.Clone(name)] = true
 			s.risks.mu.Unlock()

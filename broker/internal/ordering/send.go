@@ -47,7 +47,7 @@ func (s *Service) MustWait(req *protocol.Command, name string) bool {
 	case st.Placement.Version == 0:
 		return !t.checkedInUse
 	}
-	return t.checkedQueues != neverChecked && t.checkedQueues != queues
+	return t.checkedQueues != neverChecked && t.checkedQueues != queues && st.Placement.On(s.BrokerName) != queues
 }
 
 // Await returns when the topic's placement is up to date, or after maxSendWait.

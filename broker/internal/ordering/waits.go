@@ -175,7 +175,7 @@ func (s *Service) endPoll(key waitKey, w *wait, blockers []diagnostics.FenceBloc
 	ws, now := &s.waits, s.Clock.Now()
 	var held map[int32]bool
 	ws.mu.Lock()
-	w.polling, w.blockers, w.pollAt = false, blockers, now.Add(min(now.Sub(w.since)/10, maxPollInterval))
+	w.polling, w.blockers, w.pollAt = false, blockers, now.Add(min(max(now.Sub(w.since)/10, minPollInterval), maxPollInterval))
 	switch {
 	case len(blockers) == 0:
 		held, w.held, w.finished, w.pollAt = w.held, map[int32]bool{}, true, now.Add(maxPollInterval)
