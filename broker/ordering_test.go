@@ -61,7 +61,8 @@ func (f *orderingFixture) send(body, tag string) *protocol.Command {
 		_, queueID = f.known.Locate(movedKey)
 	}
 	properties := props(message.PropShardingKey + "=" + movedKey + " TAGS=" + tag)
-	resp := f.w.call(protocol.SendMessage, sendFields("T", fmt.Sprintf("queueId=%d placementVersion=%d properties=%s", queueID, f.known.Version, properties)), body)
+	fields := fmt.Sprintf("queueId=%d placementVersion=%d properties=%s", queueID, f.known.Version, properties)
+	resp := f.w.call(protocol.SendMessage, sendFields("T", fields), body)
 	if p := placement.Of(resp); p != nil {
 		f.known = p
 	}
@@ -138,7 +139,8 @@ func (f *orderingFixture) sealWith(others string) {
 	const body = `{"placement":{"version":%d,"queues":[{"brokerName":"broker-a","count":2}]},"sealing":["broker-a"%s],"earlier":{"broker-a":false}}`
 	fields := fmt.Sprintf("step=seal brokerName=broker-a topic=T version=%d", f.known.Version)
 	f.mustCall(protocol.SyncPlacement, fields, fmt.Sprintf(body, f.known.Version+1, others))
-	require.Equal(f.t, protocol.PlacementChanged, f.w.call(protocol.SyncPlacement, fields, fmt.Sprintf(body, f.known.Version+2, others)).Code, "a second proposer")
+	second := f.w.call(protocol.SyncPlacement, fields, fmt.Sprintf(body, f.known.Version+2, others))
+	require.Equal(f.t, protocol.PlacementChanged, second.Code, "a second proposer")
 }
 
 func TestAnInterruptedChangeIsReplaced(t *testing.T) {

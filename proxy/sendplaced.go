@@ -49,8 +49,10 @@ type placements struct {
 
 func newPlacements() placements {
 	return placements{
-		known: ttlcache.New[string, *placement.Placement](wall, time.Hour, maxPlacedTopics), parts: ttlcache.New[string, []Part](wall, time.Second, maxPlacedTopics),
-		suspects: ttlcache.New[string, string](wall, time.Hour, maxPlacedTopics), refreshed: ttlcache.New[string, struct{}](wall, refreshInterval, maxPlacedTopics),
+		known:     ttlcache.New[string, *placement.Placement](wall, time.Hour, maxPlacedTopics),
+		parts:     ttlcache.New[string, []Part](wall, time.Second, maxPlacedTopics),
+		suspects:  ttlcache.New[string, string](wall, time.Hour, maxPlacedTopics),
+		refreshed: ttlcache.New[string, struct{}](wall, refreshInterval, maxPlacedTopics),
 	}
 }
 

@@ -99,7 +99,8 @@ func (k *keyed) producerOf(name string) sendFunc {
 	s := &session{t: k.t, driver: startDriver(k.t, languages[name], k.Cluster), topic: k.topic, group: "producers"}
 	s.call("producer", s.producerName(), drivers.Fields{})
 	return func(key, body string) error {
-		command := drivers.Fields{"name": s.producerName(), "topic": k.topic, "mode": "sync", "key": "key", "tag": "tag", "color": "red", "body": body, "shard": key}
+		command := drivers.Fields{"name": s.producerName(), "topic": k.topic, "mode": "sync", "key": "key", "tag": "tag", "color": "red"}
+		command["body"], command["shard"] = body, key
 		_, err := s.driver.Call("send", command, target.WaitTimeout)
 		return err
 	}

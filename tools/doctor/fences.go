@@ -75,7 +75,8 @@ func fencesWaiting(s *Snapshot) (found []*Finding) {
 			return
 		}
 		f := observation(i18n.T("finishes the messages before a change of the queues"),
-			i18n.T("In {1}, later messages have waited for {2}, because {3} earlier {3|message is|messages are} left on {4}.", w.Topic, millis(w.ForMs), on.Remaining, on.Broker),
+			i18n.T("In {1}, later messages have waited for {2}, because {3} earlier {3|message is|messages are} left on {4}.",
+				w.Topic, millis(w.ForMs), on.Remaining, on.Broker),
 			i18n.T("Let the group consume them, or skip them with mqadmin resetOffsetByTime."))
 		f.Subject, f.Group, f.Since, f.detail = w.Group, s.groups[w.Group], s.ago(w.ForMs), w.Topic+"/"+on.Broker
 		found = append(found, f)

@@ -80,7 +80,8 @@ func (s *session) releaseOnOthers(info *protocol.ClusterInfo, name string) (topi
 func (s *session) warnOfReordering(topic string, addrs ...string) {
 	groups := map[string][]string{}
 	for _, addr := range addrs {
-		got, err := adminclient.Decode[protocol.OrderRisks](s.CallBroker(addr, adminclient.Request(protocol.GetOrderRisks, protocol.OrderRisksHeader{Topic: topic})))
+		req := adminclient.Request(protocol.GetOrderRisks, protocol.OrderRisksHeader{Topic: topic})
+		got, err := adminclient.Decode[protocol.OrderRisks](s.CallBroker(addr, req))
 		if err != nil {
 			continue
 		}
