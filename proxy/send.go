@@ -225,15 +225,15 @@ var physicalQueue = false
 
 func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m checkedMessage) (*v2.SendResultEntry, error) {
 	h := s.sendHeader(part, queue, m)
-	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, h, m.requestBody())
+	resp, err := request(ctx, c, part.Broker, protocol.SendMessage, &h, m.requestBody())
 	if err != nil {
 		return nil, err
 	}
-	return sendEntry(part, h, m, resp)
+	return sendEntry(part, &h, m, resp)
 }
 
-func (s *Server) sendHeader(part *Part, queue int32, m checkedMessage) *protocol.SendHeader {
-	h := &protocol.SendHeader{
+func (s *Server) sendHeader(part *Part, queue int32, m checkedMessage) protocol.SendHeader {
+	h := protocol.SendHeader{
 		ProducerGroup: part.TopicName, Topic: part.TopicName, DefaultTopicQueueNums: 4,
 		QueueID: queue, BornTimestampMs: s.Clock.Now().UnixMilli(),
 		Properties: m.properties, SysFlag: sysFlagOf(m.GetSystemProperties()), Batch: m.batch != nil,

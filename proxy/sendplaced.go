@@ -115,7 +115,7 @@ func (s *Server) sendPlaced(ctx context.Context, c *client, topic []Part, m chec
 			return s.sendElsewhere(ctx, c, topic, m)
 		}
 		h := s.sendHeader(part, queue, m)
-		req := newRequest(ctx, protocol.SendMessage, h, m.requestBody())
+		req := newRequest(ctx, protocol.SendMessage, &h, m.requestBody())
 		placement.Claim{Version: known.Version, Local: isLocal}.AddTo(req)
 		resp, err := handle(attemptCtx, c, part.Broker, req)
 		wait := s.reviewPlacedSend(name, part.Broker, known, resp, err, attempt)
@@ -123,7 +123,7 @@ func (s *Server) sendPlaced(ctx context.Context, c *client, topic []Part, m chec
 		case wait == nil && err != nil:
 			return nil, err
 		case wait == nil:
-			return sendEntry(part, h, m, resp)
+			return sendEntry(part, &h, m, resp)
 		case errors.Is(wait, errRedirected):
 			continue
 		case mayMove && s.hasHealthyBroker(topic):
