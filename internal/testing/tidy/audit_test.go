@@ -16,7 +16,7 @@ import (
 func TestAdministrationIsAudited(t *testing.T) {
 	changing := regexp.MustCompile(`remoting\.Handle\(m, protocol\.(\w+),.*(Replicated\(|\(protocol\.(Create|Update|Delete)\))`)
 	betweenServers := strings.Fields("RegisterBroker UnregisterBroker BrokerHeartbeat NotifyMinBrokerIDChange ExchangeBrokerHAInfo " +
-		"NotifyBrokerRoleChanged ControllerApplyBrokerID ControllerRegisterBroker ControllerAlterSyncStateSet ReportRejections")
+		"NotifyBrokerRoleChanged ControllerApplyBrokerID ControllerRegisterBroker ControllerAlterSyncStateSet ReportRejections SyncPlacement")
 	var rows [][]string
 	var audited string
 	for _, f := range sources(t) {
