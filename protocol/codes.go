@@ -210,6 +210,10 @@ const (
 	UpdateNamespace int32 = 9476
 	DeleteNamespace int32 = 9477
 	GetNamespaces   int32 = 9478
+
+	GetDeadLetters     int32 = 9485
+	RedriveDeadLetters int32 = 9486
+	DiscardDeadLetters int32 = 9487
 )
 
 // PlacementChanged is a response code that only rocketd has. Only a Proxy or a Broker gets it, and then repeats its request.
