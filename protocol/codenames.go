@@ -11,7 +11,7 @@ var ownRequestNames = map[int32]string{
 	GetHistory: "GET_HISTORY", GetRates: "GET_RATES", GetVoters: "GET_VOTERS", UpdateVoters: "UPDATE_VOTERS", ForgetSlave: "FORGET_SLAVE",
 	GetPlacement: "GET_PLACEMENT", SyncPlacement: "SYNC_PLACEMENT", ReleaseBroker: "RELEASE_BROKER", GetOrderRisks: "GET_ORDER_RISKS",
 	GetDeadLetters: "GET_DEAD_LETTERS", RedriveDeadLetters: "REDRIVE_DEAD_LETTERS", DiscardDeadLetters: "DISCARD_DEAD_LETTERS",
-	StartScrub: "START_SCRUB", GetScrubStatus: "GET_SCRUB_STATUS",
+	StartScrub: "START_SCRUB", GetScrubStatus: "GET_SCRUB_STATUS", PopBroadcast: "POP_BROADCAST",
 	UpdateNamespace: "UPDATE_NAMESPACE", DeleteNamespace: "DELETE_NAMESPACE", GetNamespaces: "GET_NAMESPACES",
 	SkipUnreadableMessage: "SKIP_UNREADABLE_MESSAGE",
 	ReadCommitLog:         "READ_COMMIT_LOG",

@@ -211,6 +211,8 @@ const (
 	DeleteNamespace int32 = 9477
 	GetNamespaces   int32 = 9478
 
+	PopBroadcast int32 = 9480
+
 	GetDeadLetters     int32 = 9485
 	RedriveDeadLetters int32 = 9486
 	DiscardDeadLetters int32 = 9487
