@@ -261,7 +261,8 @@ func TestAChangeThatMissesABrokerIsNotASuccess(t *testing.T) {
 	}
 	require.NoError(t, second.Stop())
 	for _, plan := range plans {
-		require.NotContains(t, plan.confirm().says(200, `The change is incomplete: it failed on broker-b\.`, "broker-a .* applied").text, applied)
+		again := plan.confirm().says(409, "will be incomplete, because it cannot be applied on broker-b")
+		require.NotContains(t, again.confirm().says(200, `The change is incomplete: it failed on broker-b\.`, "broker-a .* applied").text, applied)
 	}
 	require.NotNil(t, s.groupConfig(s.broker, "billing"))
 	require.Equal(t, 3, strings.Count(s.log.String(), `"message":"failed"`))

@@ -94,60 +94,76 @@ func (rq *request) userAt(addr, name string) (protocol.UserInfo, error) {
 	return user, cmp.Or(err, rq.checkSuper(user))
 }
 
+// formUser returns the user of a submitted form. Fields that were not edited are empty.
+func (rq *request) formUser(name string, versions []acl.Account) (protocol.UserInfo, error) {
+	user := protocol.UserInfo{Username: name, Password: rq.form.Get("password"), UserType: rq.form.Get("type"), UserStatus: rq.form.Get("status")}
+	if err := cmp.Or(rq.checkSuper(user), rq.checkUserChange(name, versions, &user)); err != nil {
+		return user, err
+	}
+	create := rq.form.Has("create")
+	valid := func(options []option, value string) bool {
+		_, known := findOption(options, value)
+		return known || (value == "" && !create)
+	}
+	switch {
+	case !valid(userTypes, user.UserType) || !valid(userStatuses, user.UserStatus):
+		return user, errBadForm()
+	case create && versions != nil:
+		return user, inField("name", reject(http.StatusConflict, i18n.T("The user {1} already exists.", name)))
+	case create && (name == "" || strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })):
+		return user, invalid("name", i18n.T("A user name must not be empty or contain spaces or control characters."))
+	case (create || user.Password != "") && len(strings.TrimSpace(user.Password)) < minPasswordBytes:
+		return user, invalid("password", i18n.T("A password needs at least {1} characters.", minPasswordBytes))
+	case user == protocol.UserInfo{Username: name}:
+		return user, errNothingToChange()
+	}
+	return user, nil
+}
+
 func (rq *request) planUser() (*plan, error) {
 	name, versions, err := rq.accountToChange()
-	user := protocol.UserInfo{Username: name, Password: rq.form.Get("password"), UserType: rq.form.Get("type"), UserStatus: rq.form.Get("status")}
-	if err = cmp.Or(err, rq.checkSuper(user), rq.checkUserChange(name, versions, &user)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	userType, knownType := findOption(userTypes, user.UserType)
-	status, knownStatus := findOption(userStatuses, user.UserStatus)
-	create := rq.form.Has("create")
-	switch {
-	case !knownType || !knownStatus:
-		return nil, errBadForm()
-	case create && versions != nil:
-		return nil, inField("name", reject(http.StatusConflict, i18n.T("The user {1} already exists.", name)))
-	case create && (name == "" || strings.ContainsFunc(name, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })):
-		return nil, invalid("name", i18n.T("A user name must not be empty or contain spaces or control characters."))
-	case (create || user.Password != "") && len(strings.TrimSpace(user.Password)) < minPasswordBytes:
-		return nil, invalid("password", i18n.T("A password needs at least {1} characters.", minPasswordBytes))
+	user, err := rq.formUser(name, versions)
+	if err != nil {
+		return nil, err
 	}
-	p := &plan{title: i18n.T("Update user {1}", name), back: userLink(name).Link}
-	change := i18n.List{i18n.T("{1}: {2}", i18n.T("Type"), userType.Text), i18n.T("{1}: {2}", i18n.T("State"), status.Text)}
+	p, whole := &plan{title: i18n.T("Update user {1}", name), back: userLink(name).Link}, user
+	p.dependsOn(versions)
+	var change i18n.List
 	command := func(verb string, args ...string) {
 		p.commands = append(p.commands, rq.command(append([]string{verb, "-c", rq.deps.Cluster, "-u", name}, args...)...))
 	}
-	if create {
+	if user.UserType != "" {
+		change = append(change, i18n.T("{1}: {2}", i18n.T("Type"), optionText(userTypes, user.UserType)))
+	}
+	if versions == nil {
 		p.title, p.back = i18n.T("Create user {1}", name), "users"
 		command("createUser", "-p", "PASSWORD", "-t", user.UserType)
-	} else if command("updateUser", "-t", user.UserType); user.Password != "" {
-		change = append(change, i18n.T("new password"))
-		p.notice(doctor.Warning, i18n.T("Clients that use the old password will be rejected."))
-		command("updateUser", "-p", "PASSWORD")
-	}
-	command("updateUser", "-s", user.UserStatus)
-	steps := rq.accountSteps(change, func(rq *request, addr string) error { return rq.putUser(addr, user) })
-	for i := range steps {
-		if create && steps[i].stage < 2 {
-			steps[i].check = func(rq *request) error { return rq.checkNewUser(name) }
-			break
+	} else {
+		old := versions[0].User
+		whole.UserType, whole.UserStatus = cmp.Or(user.UserType, old.UserType), cmp.Or(user.UserStatus, old.UserStatus)
+		p.Tiles = userTiles(old)
+		if user.UserType != "" {
+			command("updateUser", "-t", user.UserType)
+		}
+		if user.Password != "" {
+			change = append(change, i18n.T("new password"))
+			p.notice(doctor.Warning, i18n.T("Clients that use the old password will be rejected."))
+			command("updateUser", "-p", "PASSWORD")
 		}
 	}
+	if user.UserStatus != "" {
+		change = append(change, i18n.T("{1}: {2}", i18n.T("State"), optionText(userStatuses, user.UserStatus)))
+		command("updateUser", "-s", user.UserStatus)
+	}
+	steps := rq.accountSteps(change, func(rq *request, addr string) error { return rq.putUser(addr, user, whole) })
 	return p, p.setSteps(steps, cell{Text: i18n.T("Show the user"), Link: userLink(name).Link})
 }
 
-// checkNewUser returns errOutdated if the user was created since the preview.
-func (rq *request) checkNewUser(name string) error {
-	_, tables, err := rq.accountTables()
-	if _, missing := findAccount(tables, name); missing == nil {
-		return errOutdated
-	}
-	return err
-}
-
-// putUser updates a user on one Broker, or creates the user if that Broker lacks it.
-func (rq *request) putUser(addr string, user protocol.UserInfo) error {
+// putUser sets the non-empty fields of user on one Broker, or creates whole if that Broker lacks the user.
+func (rq *request) putUser(addr string, user, whole protocol.UserInfo) error {
 	old, err := rq.userAt(addr, user.Username)
 	code := protocol.AuthUpdateUser
 	switch {
@@ -156,7 +172,7 @@ func (rq *request) putUser(addr string, user protocol.UserInfo) error {
 	case old.Username == "" && user.Password == "":
 		return reject(http.StatusConflict, i18n.T("This Broker does not have the user. Enter a password to create it there."))
 	case old.Username == "":
-		code = protocol.AuthCreateUser
+		code, user = protocol.AuthCreateUser, whole
 	}
 	_, err = rq.CallBroker(addr, withJSON(adminclient.Request(code, protocol.UserHeader{Username: user.Username}), user))
 	return err
@@ -168,6 +184,8 @@ func (rq *request) planDeleteUser() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{title: i18n.T("Delete user {1}", name), back: "users", destructive: true, commands: []string{rq.command("deleteUser", "-c", rq.deps.Cluster, "-u", name)}}
+	p.dependsOn(versions)
+	p.Tiles = append(userTiles(versions[0].User), tile{i18n.T("ACL entries"), text(len(entriesOf(versions[0])))})
 	p.notice(doctor.Critical, i18n.T("Clients that use this account will be rejected. This cannot be undone."))
 	return p, p.setSteps(rq.accountSteps(i18n.T("delete the user and its ACL entries"), func(rq *request, addr string) error {
 		_, err := rq.userAt(addr, name)
@@ -215,6 +233,7 @@ func (rq *request) planACL() (*plan, error) {
 		return nil, errBadForm()
 	}
 	p := &plan{title: i18n.T("Update the ACL of {1}", name), back: userLink(name).Link}
+	p.dependsOn(versions)
 	body := protocol.ACLInfo{Subject: subjectPrefix + name, Policies: make([]protocol.PolicyInfo, 1)}
 	var change i18n.List
 	for _, resource := range resources {
@@ -249,6 +268,7 @@ func (rq *request) planDeleteACL() (*plan, error) {
 		return nil, errNotOnBrokers(resource)
 	}
 	p := &plan{title: i18n.T("Remove {1} from the ACL of {2}", resource, name), back: userLink(name).Link, destructive: true}
+	p.dependsOn(versions)
 	p.commands = []string{rq.command("deleteAcl", "-c", rq.deps.Cluster, "-s", subject, "-r", resource)}
 	return p, p.setSteps(rq.accountSteps(i18n.T("remove: {1}", describeEntry(old[0])), func(rq *request, addr string) error {
 		_, err := rq.CallBroker(addr, adminclient.Request(protocol.AuthDeleteAcl, protocol.ACLHeader{Subject: subject, Resource: resource}))

@@ -123,9 +123,25 @@ func (rq *request) accounts() (*page, error) {
 	return p, nil
 }
 
+func userTiles(user protocol.UserInfo) []tile {
+	return []tile{{i18n.T("Type"), text(optionText(userTypes, user.UserType))}, {i18n.T("State"), text(optionText(userStatuses, user.UserStatus))}}
+}
+
+// userForm returns the form that edits a user. If the masters disagree, no value is preselected, so that each keeps its own.
+func userForm(user protocol.UserInfo, agreed bool) *form {
+	f := planForm("user", values("name", user.Username), userFields(user, field{Hint: i18n.T("Leave it empty to keep the password.")})...)
+	for i, field := range f.Fields {
+		if !agreed && field.Options != nil {
+			f.Fields[i].Options, f.Fields[i].Value = append([]option{{"", i18n.T("unchanged")}}, field.Options...), ""
+		}
+	}
+	f.trackEdits()
+	return f
+}
+
 func userFields(user protocol.UserInfo, password field) []field {
 	password.Label, password.Name, password.Type, password.Autocomplete = i18n.T("Password"), "password", "password", "new-password"
-	userType := field{Label: i18n.T("Type"), Name: "type", Options: userTypes, Hint: i18n.T("A Super user has every permission.")}
+	userType := field{Label: i18n.T("Type"), Name: "type", Value: userTypes[0].Value, Options: userTypes, Hint: i18n.T("A Super user has every permission.")}
 	if strings.EqualFold(user.UserType, auth.SuperUser) {
 		userType.Value = auth.SuperUser
 	}
@@ -147,9 +163,7 @@ func (rq *request) account() (*page, error) {
 	if err = cmp.Or(err, missing); err != nil {
 		return nil, err
 	}
-	p := &page{Nav: "users", Title: name, Lead: i18n.T("User"), Tiles: []tile{
-		{i18n.T("Type"), text(optionText(userTypes, account.User.UserType))}, {i18n.T("State"), text(optionText(userStatuses, account.User.UserStatus))},
-	}}
+	p := &page{Nav: "users", Title: name, Lead: i18n.T("User"), Tiles: userTiles(account.User)}
 	if acl.Agree(name, tables...) {
 		p.add(rq.policyTable(i18n.T("ACL entries"), name, account))
 	} else {
@@ -172,7 +186,7 @@ func (rq *request) account() (*page, error) {
 		field{Label: i18n.T("Source IPs"), Name: "ips", Hint: i18n.T("Optional, such as 10.0.0.0/24")},
 		field{Label: i18n.T("Decision"), Name: "decision", Options: aclDecisions},
 		field{Label: i18n.T("Actions"), Name: "action", Type: "checkboxes", Options: aclActions})
-	edit := planForm("user", values("name", name), userFields(account.User, field{Hint: i18n.T("Leave it empty to keep the password.")})...)
+	edit := userForm(account.User, acl.Agree(name, tables...))
 	grant.Grid, edit.Grid = true, true
 	p.add(section{Title: i18n.T("Add or replace ACL entries"), Form: grant}, section{Title: i18n.T("Edit user"), Form: edit})
 	return p, nil

@@ -169,7 +169,11 @@ func (rq *request) planWritePerm() (*plan, error) {
 	}
 	in, _ := rq.brokerRates(b)
 	p := &plan{back: "brokers"}
-	p.Tiles = []tile{{i18n.T("In/s"), rq.ifRatesQueried(text(in))}, {i18n.T("Topics"), text(topics)}, {i18n.T("Topics only on this Broker"), text(len(exclusive))}}
+	p.Tiles = []tile{
+		{i18n.T("In/s"), live(rq.ifRatesQueried(text(in)))}, {i18n.T("Topics"), live(text(topics))},
+		{i18n.T("Topics only on this Broker"), text(len(exclusive))},
+	}
+	p.dependsOn(b.ReadOnly, exclusive, readOnly)
 	var req *protocol.Command
 	if rq.form.Has("allow") {
 		p.title, p.commands = i18n.T("Enable writes to {1}", b.Name), []string{rq.command("addWritePerm", "-b", b.Name)}

@@ -174,13 +174,6 @@ func configStep(b *doctor.Broker, key, old, value string) step {
 	req.Body = compat.AppendProperty(nil, key, value)
 	return step{
 		server: brokerLabel(b), change: i18n.T("{1}: {2} → {3}", key, cmp.Or(old, "–"), cmp.Or(value, "–")),
-		check: func(rq *request) error {
-			now, err := rq.ConfigAt(addr, protocol.GetBrokerConfig)
-			if err == nil && now[key] != old {
-				return errOutdated
-			}
-			return err
-		},
 		apply: func(rq *request) (string, error) {
 			warning, err := sendTo(addr, req)(rq)
 			if err != nil {

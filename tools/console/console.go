@@ -129,13 +129,14 @@ type Console struct {
 	origins     http.CrossOriginProtection
 	inFlight    atomic.Int32
 	watcher     *watcher
-	webhook     atomic.Pointer[webhook.Sender] // nil without a webhook, and before Run
-	latestRates atomic.Pointer[clusterRates]   // the Brokers' current message rates; nil while nobody views the console
+	newSnapshot func(wait time.Duration) *doctor.Snapshot // watcher.pollNow; tests replace it
+	webhook     atomic.Pointer[webhook.Sender]            // nil without a webhook, and before Run
+	latestRates atomic.Pointer[clusterRates]              // the Brokers' current message rates; nil while nobody views the console
 
 	logins       hashedCache[login]
 	failedLogins hashedCache[int] // failed logins, by client IP and by client IP with user name
-	plans        hashedCache[*plan]
-	outcomes     hashedCache[*outcome]
+	plans        hashedCache[*shownPlan]
+	outcomes     outcomeLog
 	resent       hashedCache[resentLetters] // dead letters that were resent but not yet marked as seen, by queue
 
 	localCalls chan struct{} // semaphore that limits concurrent in-process calls to the Broker
@@ -151,11 +152,12 @@ func New(cfg web.ConsoleConfig, deps Deps) *Console {
 		cfg: cfg, deps: deps, client: remoting.NewClient(client, nil, zerolog.Nop(), nil),
 		audit:  deps.Log.With().Str("part", "audit").Str("by", "console").Logger(),
 		logins: newHashedCache[login](deps.Clock, sessionTTL, 1000), failedLogins: newHashedCache[int](deps.Clock, lockoutTime, 10_000),
-		plans: newHashedCache[*plan](deps.Clock, planTTL, 64), outcomes: newHashedCache[*outcome](deps.Clock, 24*time.Hour, 64),
+		plans: newHashedCache[*shownPlan](deps.Clock, planTTL, 64), outcomes: newOutcomeLog(deps.Clock),
 		resent: newHashedCache[resentLetters](deps.Clock, 72*time.Hour, 256), localCalls: make(chan struct{}, maxLocalCalls),
 	}
 	c.rejections = c.audit.Sample(&zerolog.BurstSampler{Burst: 100, Period: time.Minute})
 	c.watcher = newWatcher(deps.Clock, cfg.ConsoleWebhookURL != "")
+	c.newSnapshot = c.watcher.pollNow
 	return c
 }
 
@@ -200,6 +202,8 @@ type request struct {
 	viewer  *viewer // nil until the user is authenticated
 	cluster *doctor.Snapshot
 	rates   *clusterRates
+
+	planning *planning // set when a planner runs
 
 	mu         sync.Mutex
 	failures   []string // errors of Brokers whose data is missing from the page
@@ -272,17 +276,23 @@ func (rq *request) dispatch() (*page, error) {
 	default:
 		return nil, reject(http.StatusNotFound, i18n.T("There is no such page."))
 	}
-	ctx := rq.r.Context()
-	if rq.cluster = rq.watcher.snapshot(ctx); rq.cluster == nil {
+	cluster := rq.watcher.snapshot(rq.r.Context())
+	if cluster == nil {
 		rq.w.Header().Set("Refresh", "1")
 		return &page{status: http.StatusServiceUnavailable, Title: i18n.T("Querying the Brokers…")}, nil
 	}
-	rq.rates = cmp.Or(rq.latestRates.Load(), &clusterRates{})
+	defer rq.useSnapshot(cluster)()
+	return pages[route](rq)
+}
+
+// useSnapshot sets the snapshot that the request works with, and starts the time limit for its queries.
+func (rq *request) useSnapshot(cluster *doctor.Snapshot) (done func()) {
+	rq.cluster, rq.rates = cmp.Or(cluster, rq.cluster), cmp.Or(rq.latestRates.Load(), &clusterRates{})
+	ctx := rq.r.Context()
 	if rq.r.Method == http.MethodPost { // closing the browser tab must not interrupt a change
 		ctx = context.WithoutCancel(ctx)
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, rq.deps.Clock, pageTimeout)
-	defer cancel()
 	caller := &adminclient.Impatient{Caller: rq.transport(rq.viewer)}
 	for _, b := range rq.cluster.Brokers {
 		if b.Err != nil && adminclient.CodeOf(b.Err) < 0 {
@@ -290,7 +300,7 @@ func (rq *request) dispatch() (*page, error) {
 		}
 	}
 	rq.Admin = rq.admin(ctx, caller)
-	return pages[route](rq)
+	return cancel
 }
 
 // failed reports whether err is not nil, and if so adds a warning to the page that the Broker's data is missing.

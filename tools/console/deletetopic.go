@@ -22,6 +22,13 @@ func topicBrokers(parts []doctor.Part) (brokers []*doctor.Broker) {
 	return brokers
 }
 
+func readerNames(t *doctor.Topic) (names []string) {
+	for _, r := range t.Readers {
+		names = append(names, r.Group.Name)
+	}
+	return slices.Sorted(slices.Values(names))
+}
+
 func clustersOf(brokers []*doctor.Broker) (clusters []string) {
 	for _, b := range brokers {
 		clusters = append(clusters, b.Cluster)
@@ -87,8 +94,11 @@ func (rq *request) planDeleteTopic() (*plan, error) {
 		title: i18n.T("Delete topic {1}", name), back: "topics", destructive: true, commands: []string{rq.command("deleteTopic", "-c", cluster, "-t", name)},
 	}
 	p.Tiles = []tile{
-		{i18n.T("Messages"), sum(stats.stored, stats.unreachable)}, {i18n.T("Newest"), rq.age(stats.newestMs)}, {i18n.T("Consumer groups"), text(len(t.Readers))},
+		{i18n.T("Messages"), sum(rq.atMost("messages", stats.stored), stats.unreachable)}, {i18n.T("Newest"), rq.age(stats.newestMs)},
+		{i18n.T("Consumer groups"), text(len(t.Readers))},
 	}
+	rq.atMost("newest", stats.newestMs) // new messages can replace expired ones, which leaves the count unchanged
+	p.dependsOn(readerNames(t))
 	p.notice(doctor.Critical, i18n.T("The messages in the topic's queues and the offsets of its consumer groups will be deleted. This cannot be undone."))
 	if len(t.Readers) > 0 {
 		p.notice(doctor.Warning, i18n.T("Dead letters are kept, and retries other than those of POP are still delivered."))
@@ -106,6 +116,8 @@ func (rq *request) previewPending(p *plan, t *doctor.Topic) {
 	rows := make([]section, len(t.Parts))
 	adminclient.Each(topicBrokers(t.Parts), func(i int, b *doctor.Broker) {
 		add := func(kind i18n.Phrase, count int64, partial bool, err error, fate cell) {
+			key := b.Name + "/" + i18n.English.Text(kind)
+			count, partial = rq.atMost(key, count), pinned(rq, key+"/partial", partial)
 			n := text(count)
 			if rq.failed(b.Name, err) {
 				n = unknown

@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,6 +133,7 @@ func (e *editor[C]) readAll(rq *request, name string) (all []storedConfig[C], ex
 func (e *editor[C]) createForm(rq *request, nameLabel i18n.Phrase) section {
 	name := field{Label: nameLabel, Name: "name", Required: true, Hint: i18n.T("Letters, digits, - and _")}
 	f := e.form(rq, []*C{e.defaults("")}, func(b *doctor.Broker) bool { return b.Cluster == rq.deps.Cluster })
+	f.Hidden.Del(uneditedField)
 	f.Hidden.Set("create", "true")
 	f.Fields = slices.Insert(f.Fields, 0, name)
 	return section{Form: f}
@@ -174,6 +174,7 @@ func (e *editor[C]) form(rq *request, configs []*C, preselect func(*doctor.Broke
 	for _, s := range e.settings {
 		f.Fields = append(f.Fields, s.field(configs))
 	}
+	f.trackEdits()
 	e.addAttributeField(f, configs)
 	brokers := field{Label: i18n.T("Apply to these Brokers"), Name: "broker", Type: "checkboxes", Checked: map[string]bool{}}
 	for _, b := range rq.cluster.AllServing() {
@@ -268,19 +269,13 @@ func (e *editor[C]) step(rq *request, p *plan, name string, stored storedConfig[
 			return step{}, err
 		}
 	}
+	p.dependsOn(old)
 	p.commands = append(p.commands, rq.command(append(e.command(&sent), "-b", addr)...))
 	for _, risk := range e.risks(cmp.Or(old, next), next) {
 		p.notice(doctor.Warning, risk)
 	}
 	return step{
 		server: stored.broker.Name, change: changes,
-		check: func(rq *request) error {
-			now, err := e.read(rq, addr, name)
-			if err == nil && !reflect.DeepEqual(now, old) {
-				return errOutdated
-			}
-			return err
-		},
 		apply: func(rq *request) (string, error) {
 			warning, err := e.write(rq, addr, &sent)
 			if err != nil {

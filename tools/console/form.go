@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// form.go: returning to a form with the user's input, after an error or from a preview.
+// form.go: what the user has edited in a form, and returning to it with that input, after an error or from a preview.
 
 package console
 
@@ -18,6 +18,29 @@ import (
 
 // originField is the hidden field that holds the URL of the page with the form. markForms adds it.
 const originField = "origin"
+
+// uneditedField is the hidden field with the values that a form showed.
+const uneditedField = "unedited"
+
+// trackEdits makes the form's planner see only those of the form's present fields that the user has edited. The other
+// values may be out of date by then.
+func (f *form) trackEdits() {
+	shown := url.Values{}
+	for _, field := range f.Fields {
+		shown.Set(field.Name, field.Value)
+	}
+	f.Hidden.Set(uneditedField, shown.Encode())
+}
+
+// withoutUnedited returns a submitted form without the fields that still have the values that trackEdits recorded.
+func withoutUnedited(input url.Values) url.Values {
+	shown, _ := url.ParseQuery(input.Get(uneditedField)) // the user has not entered these
+	edited := maps.Clone(input)
+	maps.DeleteFunc(edited, func(name string, value []string) bool {
+		return name == uneditedField || slices.Equal(value, shown[name])
+	})
+	return edited
+}
 
 // fieldError is an error in the value of one form field.
 type fieldError struct {

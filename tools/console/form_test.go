@@ -180,8 +180,14 @@ func TestTheDeletionOfATopicDoesWhatItsPreviewSays(t *testing.T) {
 		require.Contains(t, preview("others"), "no delayed, scheduled or half messages")
 		plan := preview("orders")
 		require.Contains(t, plainText(plan), "a delayed 2 Deleted with the topic. a scheduled 1 Deleted with the topic. a half (transaction) 1 Not deleted: stored when committed")
-		delete(s.console.watcher.latest.Brokers[0].Status, diagnostics.VersionField) // as from Apache RocketMQ
+		poll := s.console.newSnapshot
+		s.console.newSnapshot = func(wait time.Duration) *doctor.Snapshot {
+			cluster := poll(wait)
+			delete(cluster.Brokers[0].Status, diagnostics.VersionField) // as from Apache RocketMQ
+			return cluster
+		}
 		require.Contains(t, plainText(preview("orders")), "a delayed 2 Not deleted: stored when due")
+		s.console.newSnapshot = poll
 
 		require.Contains(t, s.submit(plan, `name="plan"`, ""), "The change was applied")
 		require.Contains(t, s.page("waiting"), "The topic orders does not exist")

@@ -148,9 +148,13 @@ func (rq *request) planDeleteGroup() (*plan, error) {
 	if err := cmp.Or(rq.authorize(rq.viewer, needs...), rq.authorizeCluster(cluster)); err != nil {
 		return nil, err
 	}
-	_, dead, _ := g.DeadLetters()
+	_, dead, newest := g.DeadLetters()
+	rq.atMost("newest", newest.UnixMilli())
 	p := &plan{title: i18n.T("Delete group {1}", name), back: "groups", destructive: true, commands: []string{rq.command("deleteSubGroup", "-c", cluster, "-g", name, "-r", "true")}}
-	p.Tiles = []tile{{i18n.T("Lag"), sum(g.Lag, g.Silent)}, {i18n.T("Dead letters"), sum(dead, g.Silent)}, {i18n.T("Consumers"), rq.consumerCount(g)}}
+	p.Tiles = []tile{
+		{i18n.T("Lag"), sum(rq.atMost("lag", g.Lag), g.Silent)}, {i18n.T("Dead letters"), sum(rq.atMost("dead", dead), g.Silent)},
+		{i18n.T("Consumers"), live(rq.consumerCount(g))},
+	}
 	p.notice(doctor.Critical, i18n.T("The group's offsets, retries and dead letters will be deleted. This cannot be undone."))
 	if g.Consumers() > 0 {
 		p.notice(doctor.Warning, i18n.T("Consumers are still connected. Stop them first, or they may create the group again."))

@@ -189,19 +189,8 @@ func (rq *request) planNamespace() (*plan, error) {
 		change := i18n.T("{1} → {2}", doctor.NamespaceStateText(v.states[i]), doctor.NamespaceStateText(c.state))
 		steps = append(steps, step{server: b.Name, change: change, apply: sendTo(b.Addr, req)})
 	}
-	if err := p.setSteps(steps); err != nil {
-		return nil, err
-	}
-	execute := p.execute
-	p.execute = func(rq *request, o *outcome) error { // unlike a step's check, this keeps all masters unchanged if one has failed
-		if now, err := rq.previewNamespace(c); err != nil {
-			return err
-		} else if now.version != v.version {
-			return errOutdated
-		}
-		return execute(rq, o)
-	}
-	return p, nil
+	p.dependsOn(v.version)
+	return p, p.setSteps(steps)
 }
 
 // describeNamespaceChange returns a plan without steps, and the request for each master.

@@ -59,10 +59,13 @@ type queueReset struct {
 	oldest   int64 // the queue's minimum offset; earlier messages have expired
 	end      int64 // the queue's maximum offset, which the group's offset can exceed
 	pulled   int64 // the offset up to which connected consumers have pulled; 0 without consumers
+	passed   bool  // the reset was to skip messages, but the group has consumed them since the preview
 }
 
 // redelivered returns how many messages the reset delivers again, including those pulled but not yet committed.
 func (m queueReset) redelivered() int64 { return max(min(max(m.from, m.pulled), m.end)-m.to, 0) }
+
+func (m queueReset) moves() bool { return m.from != m.to }
 
 func (m queueReset) skipped() int64 { return max(m.to-max(m.from, m.oldest), 0) }
 
@@ -185,11 +188,9 @@ func (rq *request) planBrokerReset(b *doctor.Broker, r resetRequest) (s brokerRe
 		if online > 0 {
 			m.pulled = offsets[mq].PullOffset
 		}
-		if m.from != m.to {
-			s.queues = append(s.queues, m)
-		}
+		s.queues = append(s.queues, m)
 	}
-	if len(s.queues) > 0 && online > 0 && !s.serverSide {
+	if slices.ContainsFunc(s.queues, queueReset.moves) && online > 0 && !s.serverSide {
 		return s, reject(http.StatusConflict, i18n.T("{1} cannot set exact offsets while consumers run. Stop them first, or use mqadmin resetOffsetByTime.", b.Name))
 	}
 	return s, nil
@@ -207,10 +208,8 @@ func (rq *request) planOffsets() (*plan, error) {
 		return nil, r.errNoQueue()
 	}
 	p := &plan{back: groupLink(g.Name).Link}
-	table := section{Columns: []column{textColumn(i18n.T("Queue")), numberColumn(i18n.T("From")), numberColumn(i18n.T("To")), numberColumn(i18n.T("Redelivered")), numberColumn(i18n.T("Skipped"))}}
-	var resets []brokerReset
-	var redelivered, skipped, uncommitted int64
-	online := 0
+	var current []brokerReset
+	var moving []queueReset
 	for _, part := range parts {
 		if b := part.Broker; b.Err != nil || b.ID != adminclient.MasterID {
 			p.notice(doctor.Critical, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", b.Name))
@@ -220,26 +219,49 @@ func (rq *request) planOffsets() (*plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		resets, online = append(resets, s), max(online, s.online)
-		for _, m := range s.queues {
-			redelivered, skipped = redelivered+m.redelivered(), skipped+m.skipped()
-			uncommitted += max(min(m.pulled, m.end)-max(m.from, m.to), 0)
-			table.add(text(queueName(m.mq)), text(m.from), text(m.to), text(m.redelivered()), text(m.skipped()))
-			p.commands = append(p.commands, rq.command("resetOffsetByTime", "-g", r.group, "-t", r.topic, "-s", "now", "-b", s.broker.Addr, "-q", decimal(m.mq.QueueID), "-o", decimal(m.to)))
-		}
+		current, moving = append(current, s), append(moving, s.queues...)
 	}
-	if resets == nil {
+	if current == nil {
 		return nil, reject(http.StatusBadGateway, i18n.T("The master of {1} does not respond, so its offsets will not be reset.", parts[0].Broker.Name))
 	}
-	if len(table.Rows) == 0 {
+	shown := pinned(rq, "queues", slices.DeleteFunc(moving, func(m queueReset) bool { return !m.moves() }))
+	if len(shown) == 0 {
 		return nil, reject(http.StatusConflict, i18n.T("The group is already at these offsets on all reachable Brokers."))
+	}
+	rq.previewReset(p, r, g, shown, current)
+	return p, nil
+}
+
+// previewReset completes the plan that moves the group to the targets in shown.
+func (rq *request) previewReset(p *plan, r resetRequest, g *doctor.Group, shown []queueReset, current []brokerReset) {
+	table := section{Columns: []column{
+		textColumn(i18n.T("Queue")), numberColumn(i18n.T("From")), numberColumn(i18n.T("To")),
+		numberColumn(i18n.T("Redelivered")), numberColumn(i18n.T("Skipped")),
+	}}
+	var redelivered, skipped, uncommitted int64
+	for _, m := range shown {
+		redelivered, skipped = redelivered+m.redelivered(), skipped+m.skipped()
+		uncommitted += max(min(m.pulled, m.end)-max(m.from, m.to), 0)
+		table.add(text(queueName(m.mq)), text(m.from), text(m.to), text(m.redelivered()), text(m.skipped()))
 	}
 	tolerance := (redelivered - uncommitted + skipped) / 10
 	if skipped == 0 { // a busy group advances while the user reads the preview
 		tolerance += int64(30 * g.Rate)
 	}
+	tolerance = pinned(rq, "tolerance", tolerance)
+	resets, online := rq.retarget(current, shown, tolerance), 0
+	for _, s := range resets {
+		online = max(online, s.online)
+		for _, m := range s.queues {
+			p.commands = append(p.commands, rq.command("resetOffsetByTime", "-g", r.group, "-t", r.topic, "-s", "now",
+				"-b", s.broker.Addr, "-q", decimal(m.mq.QueueID), "-o", decimal(m.to)))
+		}
+	}
 	p.title = i18n.T("Reset {1} in {2}: {3} redelivered, {4} skipped", r.group, r.topic, redelivered, skipped)
-	p.Tiles = []tile{{i18n.T("Redelivered"), text(redelivered)}, {i18n.T("Skipped"), text(skipped)}, {i18n.T("Queues"), text(len(table.Rows))}, {i18n.T("Consumers"), text(online)}}
+	p.Tiles = []tile{
+		{i18n.T("Redelivered"), text(redelivered)}, {i18n.T("Skipped"), text(skipped)}, {i18n.T("Queues"), text(len(table.Rows))},
+		{i18n.T("Consumers"), live(text(online))},
+	}
 	if rq.form.Get("to") == "time" {
 		p.Tiles = append(p.Tiles, tile{i18n.T("{1} ({2})", i18n.T("Time"), i18n.Zone(time.UnixMilli(r.timeMs))), text(time.UnixMilli(r.timeMs))})
 	}
@@ -256,39 +278,40 @@ func (rq *request) planOffsets() (*plan, error) {
 		i18n.T("If the offsets move by more than {1} before you confirm, you get a new preview.", tolerance))
 	p.add(table)
 	p.execute = func(rq *request, o *outcome) error {
-		if err := rq.recheckOffsets(resets, r, tolerance); err != nil {
-			return err
-		}
 		rq.resetOffsets(resets, r, o)
 		return nil
 	}
-	return p, nil
 }
 
-// recheckOffsets returns errOutdated if the group has moved too far since the preview. Otherwise it records the current
-// offsets, which an undo restores.
-func (rq *request) recheckOffsets(resets []brokerReset, r resetRequest, tolerance int64) error {
-	for at := range resets {
-		s := &resets[at]
-		offsets, online, err := rq.groupProgress(s.broker, r)
-		if err != nil {
-			return err
-		}
-		if s.serverSide, err = rq.resetsServerSide(s.broker); err != nil {
-			return err
-		}
-		for i, m := range s.queues {
-			now := offsets[m.mq].ConsumerOffset
-			tolerance -= max(now-m.from, m.from-now)
-			if passed := m.from < m.to && now > m.to; passed || tolerance < 0 || online > 0 && !s.serverSide {
-				return errOutdated
-			}
-			if s.queues[i].from = now; s.queues[i].skipped() > m.skipped() { // never skip more than the preview showed
-				return errOutdated
-			}
-		}
+// retarget returns the resets from the current offsets, which an undo restores, to the targets that the preview showed.
+// It leaves out a queue that no longer has its target, so that the plan differs from the preview.
+func (rq *request) retarget(current []brokerReset, shown []queueReset, tolerance int64) (resets []brokerReset) {
+	previewed := map[protocol.MessageQueue]queueReset{}
+	for _, m := range shown {
+		previewed[m.mq] = m
 	}
-	return nil
+	for _, s := range current {
+		queues := s.queues
+		s.queues = nil
+		for _, m := range queues {
+			was, ok := previewed[m.mq]
+			if !ok || was.to > m.end {
+				continue
+			}
+			m.to, m.passed = was.to, was.from < was.to && m.from > was.to
+			if m.passed {
+				tolerance -= was.to - was.from
+			} else {
+				tolerance -= max(m.from-was.from, was.from-m.from)
+			}
+			if tolerance < 0 || m.skipped() > was.skipped() {
+				rq.exceedPreview()
+			}
+			s.queues = append(s.queues, m)
+		}
+		resets = append(resets, s)
+	}
+	return resets
 }
 
 func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome) {
@@ -297,6 +320,10 @@ func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome
 	var record []string
 	for _, s := range resets {
 		for _, m := range s.queues {
+			if m.passed {
+				o.notice(doctor.Warning, i18n.T("Queues in which the group had already passed the new offset were left unchanged."))
+				continue
+			}
 			var err error
 			if s.serverSide {
 				_, err = rq.CallBroker(s.broker.Addr, adminclient.Request(protocol.InvokeBrokerToResetOffset, protocol.ResetOffsetHeader{Topic: r.topic, Group: r.group, QueueID: &m.mq.QueueID, Offset: &m.to}))
@@ -313,6 +340,8 @@ func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome
 		}
 	}
 	o.result, o.failed, o.details = i18n.T("Queues reset: {1} of {2}.", len(record), len(table.Rows)), len(record) < len(table.Rows), strings.Join(record, ", ")
-	o.Actions = []cell{{Text: i18n.T("Undo…"), Plan: undo}}
+	if undo.Has("place") {
+		o.Actions = []cell{{Text: i18n.T("Undo…"), Plan: undo}}
+	}
 	o.add(table)
 }

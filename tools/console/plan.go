@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// plan.go: every change has two steps. The preview builds and shows a plan with fixed offsets and IDs; the confirmation
-// executes that plan once and writes the audit entry.
+// plan.go: every change has two steps. The preview builds a plan and shows it. The confirmation builds the plan again from
+// the current state, executes it once if it matches the preview (recheck.go), and writes the audit entry.
 
 package console
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,9 +22,17 @@ import (
 	"rocketd/tools/i18n"
 )
 
-const planTTL = 5 * time.Minute
+const (
+	planTTL = 5 * time.Minute
+	// How long a preview and a confirmation wait for a new snapshot. A server that hangs delays every poll, and must not
+	// prevent the changes that take it out of service.
+	previewWait, confirmationWait = 2 * time.Second, 8 * time.Second
+	// acceptField is the checkbox with which a user accepts numbers that exceed the preview.
+	acceptField = "accept"
+)
 
 // planners maps the form field "change" to the function that builds its plan. Planners do not modify anything.
+// Each has a case in conformance/console/confirm_test.go.
 var planners = map[string]func(*request) (*plan, error){
 	"resend":  (*request).planResend,
 	"seen":    (*request).planSeen,
@@ -47,32 +57,31 @@ var planners = map[string]func(*request) (*plan, error){
 	"deleteAcl":   (*request).planDeleteACL,
 }
 
+// ChangeKinds returns the kinds of change that the console offers.
+func ChangeKinds() []string { return slices.Sorted(maps.Keys(planners)) }
+
 type plan struct {
 	page                    // the preview page that the user confirms
 	title       i18n.Phrase // imperative summary, shown as the title and on the confirm button
 	back        string      // URL of the page to return to
 	commands    []string    // equivalent mqadmin commands
 	destructive bool        // the confirm button is red
+	state       []any       // see dependsOn
 	execute     func(rq *request, o *outcome) error
-
-	user string
-	form url.Values
 }
 
-// errOutdated means that the cluster has changed since the preview, so the plan was not executed.
+// shownPlan is what the console remembers of a preview. It has no execute function, so only a plan that was built at the
+// confirmation can run.
+type shownPlan struct {
+	user       string
+	form       url.Values
+	digest     [sha256.Size]byte
+	pins       map[string]any
+	acceptable bool // the preview has the checkbox acceptField
+}
+
+// errOutdated is the result of a plan that has changed nothing, because it found another state than its preview showed.
 var errOutdated = errors.New("the plan is out of date")
-
-// outcome is the result of an executed plan.
-type outcome struct {
-	page
-	result      any
-	failed      bool   // the change failed, completely or in part
-	unconfirmed bool   // a message was stored, but its flush or replication timed out
-	details     string // additional details for the audit log
-
-	id, user string
-	at       time.Time
-}
 
 func planForm(change string, hidden url.Values, fields ...field) *form {
 	return &form{Post: true, Action: "plan", Hidden: hidden, Fields: fields, Buttons: []button{{i18n.T("Preview"), change}}}
@@ -87,33 +96,52 @@ func errBadForm() error {
 }
 
 func (rq *request) preview() (*page, error) {
-	if rq.form.Has("edit") {
+	if rq.form = withoutUnedited(rq.form); rq.form.Has("edit") {
 		return rq.returnToForm(nil)
 	}
-	p, err := rq.previewPlan()
+	if !rq.mayChange() {
+		return rq.returnToForm(errReadOnly())
+	}
+	defer rq.useSnapshot(rq.newSnapshot(previewWait))()
+	p, err := rq.previewPlan(false)
 	if err != nil {
 		return rq.returnToForm(err)
 	}
 	return p, nil
 }
 
-func (rq *request) previewPlan() (*page, error) {
+// buildPlan runs the form's planner. pins is empty for a preview.
+func (rq *request) buildPlan(pins map[string]any) (p *plan, digest [sha256.Size]byte, err error) {
 	planner := planners[rq.form.Get("change")]
-	switch {
-	case !rq.mayChange():
-		return nil, errReadOnly()
-	case planner == nil:
-		return nil, errBadForm()
+	if planner == nil {
+		return nil, digest, errBadForm()
 	}
-	p, err := planner(rq)
+	rq.planning = &planning{pins: pins}
+	if p, err = planner(rq); err == nil {
+		digest, err = p.digest()
+	}
+	return p, digest, err
+}
+
+// previewPlan shows the form's plan. moving means that the numbers of its previous preview were exceeded.
+func (rq *request) previewPlan(moving bool) (*page, error) {
+	pins := map[string]any{}
+	p, digest, err := rq.buildPlan(pins)
 	if err != nil {
 		return nil, err
 	}
 	id, shown := rand.Text(), p.page
-	rq.plans.put(id, &plan{title: p.title, back: p.back, execute: p.execute, user: rq.viewer.name, form: rq.form})
+	rq.plans.put(id, &shownPlan{user: rq.viewer.name, form: rq.form, digest: digest, pins: pins, acceptable: moving})
 	shown.Nav, shown.Title, shown.Lead = "changes", p.title, i18n.T("This is a preview: nothing has been changed. It is valid for {1}.", planTTL)
 	shown.Actions = append(shown.Actions, editButtons(rq.form)...)
-	shown.add(section{Form: &form{Post: true, Action: "apply", Hidden: values("plan", id), Buttons: []button{{Text: p.title}}, Cancel: p.back, Danger: p.destructive}})
+	confirm := &form{Post: true, Action: "apply", Hidden: values("plan", id), Buttons: []button{{Text: p.title}}, Cancel: p.back, Danger: p.destructive}
+	if moving {
+		confirm.Grid, confirm.Fields = true, []field{{
+			Label: i18n.T("The numbers are changing"), Name: acceptField, Type: "checkboxes",
+			Options: []option{{"true", i18n.T("Apply the change even if it affects more messages than shown")}},
+		}}
+	}
+	shown.add(section{Form: confirm})
 	if len(p.commands) > 0 {
 		shown.add(section{Title: i18n.T("Equivalent mqadmin commands"), Folded: true, Code: i18n.Lines(strings.Join(p.commands, "\n"))})
 	}
@@ -127,22 +155,51 @@ func (rq *request) apply() (*page, error) {
 	rq.changeMu.Lock()
 	defer rq.changeMu.Unlock()
 	id := rq.r.PostForm.Get("plan")
-	p := rq.plans.get(id)
-	if p == nil || p.user != rq.viewer.name {
+	if rq.outcomes.get(id, rq.viewer.name) != nil { // a double click
+		return rq.seeOther(pageURL("changes", "id", id))
+	}
+	shown := rq.plans.get(id)
+	if shown == nil || shown.user != rq.viewer.name {
 		return nil, reject(http.StatusGone, i18n.T("This preview was already confirmed or has expired. The Changes page lists what was done."))
 	}
-	rq.plans.remove(id)
-	o := &outcome{Nav: "changes", Title: p.title, id: id, user: p.user, at: rq.Clock.Now()}
-	err := p.execute(rq, o)
-	if errors.Is(err, errOutdated) {
-		rq.form = p.form
-		fresh, err := rq.previewPlan()
-		if err == nil {
-			fresh.status = http.StatusConflict
-			fresh.Notices = slices.Insert(fresh.Notices, 0, cell{Level: doctor.Critical, Text: i18n.T("The state has changed since the preview, so nothing was changed. This is a new preview.")})
-		}
-		return fresh, err
+	defer rq.useSnapshot(rq.newSnapshot(confirmationWait))()
+	rq.form = shown.form
+	p, digest, err := rq.buildPlan(maps.Clone(shown.pins))
+	accepted := shown.acceptable && rq.r.PostForm.Has(acceptField)
+	exceeded := rq.planning.exceeded
+	if err != nil || digest != shown.digest || (exceeded && !accepted) {
+		return rq.askAgain(exceeded || shown.acceptable), nil
 	}
+	rq.plans.remove(id)
+	o := &outcome{Nav: "changes", Title: p.title, id: id, user: shown.user, at: rq.Clock.Now()}
+	if err = p.execute(rq, o); errors.Is(err, errOutdated) {
+		return rq.askAgain(false), nil
+	}
+	if exceeded {
+		o.notice(doctor.Warning, i18n.T("The numbers had changed since the preview, which you accepted."))
+	}
+	rq.record(p, o, err)
+	return rq.seeOther(pageURL("changes", "id", id))
+}
+
+// askAgain returns a new preview in place of an outdated one, or the reason why the change is no longer possible.
+func (rq *request) askAgain(moving bool) *page {
+	p, err := rq.previewPlan(moving)
+	notice := i18n.T("The state has changed since the preview, so nothing was changed. This is a new preview.")
+	if err != nil {
+		p, notice = rq.errorPage(err), i18n.T("The state has changed since the preview, so nothing was changed.")
+		p.Nav, p.Title = "changes", i18n.T("The change is no longer possible")
+		p.Actions = append(editButtons(rq.form), cell{Text: i18n.T("Overview"), Link: "./"})
+	}
+	if p.status != http.StatusForbidden {
+		p.status = http.StatusConflict
+	}
+	p.Notices = slices.Insert(p.Notices, 0, cell{Level: doctor.Critical, Text: notice})
+	return p
+}
+
+// record completes the outcome of a plan whose execution returned err, and writes the audit entry.
+func (rq *request) record(p *plan, o *outcome, err error) {
 	if err != nil {
 		o.result, o.failed = reasonOf(err), true
 	}
@@ -152,28 +209,13 @@ func (rq *request) apply() (*page, error) {
 		o.notice(level, i18n.T("The Broker stored the messages, but the flush or replication was not confirmed for all of them. If the Broker fails now, send them again."))
 	}
 	if o.failed {
-		level, status, o.Actions = doctor.Critical, "failed", append(o.Actions, editButtons(p.form)...)
+		level, status, o.Actions = doctor.Critical, "failed", append(o.Actions, editButtons(rq.form)...)
 	}
 	o.Lead, o.Actions = i18n.T("Executed at {1}", o.at), append(o.Actions, cell{Text: i18n.T("Back"), Link: p.back})
 	o.Notices = slices.Insert(o.Notices, 0, cell{Text: o.result, Level: level})
 	rq.withUser(rq.audit.Info()).Str("what", i18n.English.Text(p.title)).Str("result", i18n.English.Text(o.result)).Str("details", o.details).Msg(status)
-	rq.outcomes.put(id, o)
+	rq.outcomes.add(o)
 	rq.watcher.invalidate()
-	return rq.seeOther(pageURL("changes", "id", id))
-}
-
-// changes lists recent changes. It shows only the user's own, because others may concern data hidden from this user.
-func (rq *request) changes() (*page, error) {
-	if o := rq.outcomes.get(rq.form.Get("id")); o != nil && o.user == rq.viewer.name {
-		return new(o.page), nil
-	}
-	s := section{Empty: i18n.T("You have made no changes yet."), Columns: []column{textColumn(i18n.T("Time")), textColumn(i18n.T("Change")), textColumn(i18n.T("Result"))}}
-	for _, o := range rq.outcomes.Values() {
-		if o.user == rq.viewer.name {
-			s.add(text(o.at), cell{Text: o.Title, Link: pageURL("changes", "id", o.id)}, o.Notices[0])
-		}
-	}
-	return &page{Nav: "changes", Title: i18n.T("Changes"), Lead: i18n.T("Your recent changes. The Broker's auth_audit.log records the changes of all users."), Sections: []section{s}}, nil
 }
 
 // formatPosition encodes a queue and an offset as a form value.

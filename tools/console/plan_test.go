@@ -83,6 +83,7 @@ func newShop(t *testing.T, options ...rmqtest.Option) *shop {
 	client := s.console.client
 	t.Cleanup(func() { client.Close() })
 	s.tool = s.console.admin(t.Context(), client)
+	s.console.newSnapshot = func(time.Duration) *doctor.Snapshot { s.refresh(); return s.console.watcher.latest }
 	s.CreateTopic("orders", 1)
 	group, _ := fastjson.Marshal(protocol.NewGroupConfig("billing"))
 	s.call(adminclient.Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{}), string(group))

@@ -104,7 +104,7 @@ func (rq *request) selectedLetters(resends bool) (g *doctor.Group, selected []se
 	if selected == nil {
 		return nil, nil, reject(http.StatusBadRequest, i18n.T("No dead letter is selected."))
 	}
-	return g, selected, nil
+	return g, pinned(rq, "letters", selected), nil
 }
 
 // warnMissing adds a warning if selected dead letters are missing from the plan.
@@ -211,7 +211,8 @@ func (rq *request) planResend() (*plan, error) {
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
 		recipients := text(i18n.T("{1} only", group))
 		if toAll {
-			recipients = consumerGroupsCell(rq.cluster.Topic(topic))
+			recipients = live(consumerGroupsCell(rq.cluster.Topic(topic)))
+			p.dependsOn(readerNames(rq.cluster.Topic(topic)))
 		}
 		s.add(text(topic), text(byTopic[topic]), recipients)
 	}

@@ -29,11 +29,14 @@ type step struct {
 	stage     int  // stages run in ascending order; the steps of one stage run concurrently
 	dependent bool // the step is skipped if a step of an earlier stage failed
 
-	check func(rq *request) error // optional; returns errOutdated if the server's state differs from the preview
 	apply func(rq *request) (warning string, err error)
 }
 
 var errSkipped = reject(http.StatusBadGateway, i18n.T("skipped, because an earlier step failed"))
+
+func errNothingToChange() error {
+	return reject(http.StatusConflict, i18n.T("The Brokers already have these values. There is nothing to change."))
+}
 
 // brokerLabel tells a slave apart from its master, which has the same name.
 func brokerLabel(b *doctor.Broker) string {
@@ -66,7 +69,7 @@ func sendTo(addr string, req *protocol.Command) func(*request) (string, error) {
 // setSteps adds the steps to p's preview and executes them on confirmation. actions are the result page's links.
 func (p *plan) setSteps(steps []step, actions ...cell) error {
 	if len(steps) == 0 {
-		return reject(http.StatusConflict, i18n.T("The Brokers already have these values. There is nothing to change."))
+		return errNothingToChange()
 	}
 	if !slices.ContainsFunc(steps, func(s step) bool { return s.err == nil && !s.dependent }) {
 		return reject(http.StatusBadGateway, i18n.T("{1} cannot be changed: {2}", steps[0].server, reasonOf(steps[0].err)))
@@ -77,7 +80,7 @@ func (p *plan) setSteps(steps []step, actions ...cell) error {
 	for _, s := range steps {
 		change := text(s.change)
 		if s.err != nil {
-			change, unavailable = cell{Text: reasonOf(s.err), Level: doctor.Critical}, append(unavailable, s.server)
+			change, unavailable = live(cell{Text: reasonOf(s.err), Level: doctor.Critical}), append(unavailable, s.server)
 		}
 		table.add(text(s.server), change)
 	}
@@ -86,26 +89,16 @@ func (p *plan) setSteps(steps []step, actions ...cell) error {
 	}
 	p.add(table)
 	p.execute = func(rq *request, o *outcome) error {
-		warnings, err := rq.runSteps(steps)
-		if err == nil && o.reportSteps(steps, warnings) > 0 {
+		if o.reportSteps(steps, rq.runSteps(steps)) > 0 {
 			o.Actions = actions
 		}
-		return err
+		return nil
 	}
 	return nil
 }
 
-// runSteps applies a change on each server and records each step's error. If a server's state differs from the preview,
-// it changes nothing and returns errOutdated.
-func (rq *request) runSteps(steps []step) (warnings []string, err error) {
-	adminclient.Each(steps, func(i int, s step) {
-		if s.err == nil && s.check != nil {
-			steps[i].err = s.check(rq)
-		}
-	})
-	if slices.ContainsFunc(steps, func(s step) bool { return errors.Is(s.err, errOutdated) }) {
-		return nil, errOutdated
-	}
+// runSteps applies a change on each server and records each step's error.
+func (rq *request) runSteps(steps []step) (warnings []string) {
 	warnings = make([]string, len(steps))
 	for stage := 0; stage <= steps[len(steps)-1].stage; stage++ {
 		failedBefore := slices.ContainsFunc(steps, func(s step) bool { return s.stage < stage && s.err != nil })
@@ -119,7 +112,7 @@ func (rq *request) runSteps(steps []step) (warnings []string, err error) {
 			}
 		})
 	}
-	return warnings, nil
+	return warnings
 }
 
 // reportSteps fills in the outcome and returns the number of steps that succeeded.

@@ -189,9 +189,11 @@ func (rq *request) planSend() (*plan, error) {
 		}
 		properties[name] = value
 	}
+	p.dependsOn(readerNames(t), to.messageType)
 	p.notice(doctor.Warning, i18n.T("Consumers process it like any other message."))
 	p.add(section{Facts: []tile{
-		{i18n.T("Consumer groups (lag)"), consumerGroupsCell(t)}, {i18n.T("Queue"), text(to.broker.Name + "/" + decimal(to.queue))}, {i18n.T("Body"), text(i18n.Bytes(len(body)))},
+		{i18n.T("Consumer groups (lag)"), live(consumerGroupsCell(t))}, {i18n.T("Queue"), text(to.broker.Name + "/" + decimal(to.queue))},
+		{i18n.T("Body"), text(i18n.Bytes(len(body)))},
 	}})
 	if len(properties) > 0 {
 		p.add(propertiesSection(properties))

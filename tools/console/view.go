@@ -103,6 +103,7 @@ type cell struct {
 	Meter int        // if not 0, the cell shows a bar that is filled to this percentage
 	Plan  url.Values // if set, the cell is a button that submits these values to preview a change
 	More  []cell
+	live  bool // see live
 }
 
 func text(value any) cell { return cell{Text: value} }
@@ -122,9 +123,9 @@ func queueName(mq protocol.MessageQueue) string {
 // age shows how long ago a Unix time in milliseconds was, or a dash for 0.
 func (rq *request) age(ms int64) cell {
 	if ms <= 0 {
-		return dash
+		return live(dash)
 	}
-	return text(i18n.T("{1} ago", rq.Clock.Since(time.UnixMilli(ms))))
+	return live(text(i18n.T("{1} ago", rq.Clock.Since(time.UnixMilli(ms)))))
 }
 
 type form struct {

@@ -78,6 +78,7 @@ type watcher struct {
 	mu           sync.Mutex
 	latest       *doctor.Snapshot
 	next         chan struct{} // closed when a newer snapshot is available
+	begun, ended int           // the numbers of the last poll that has begun, and of the one that took latest
 	viewed       time.Time
 	viewingSince time.Time // time of the first page view after a period without viewers
 	outdated     bool      // a user has changed the cluster since the last snapshot
@@ -106,10 +107,13 @@ func (w *watcher) run(ctx context.Context, poll func(before *doctor.Snapshot) *d
 		case <-w.wake:
 		case <-w.clock.After(pause):
 		}
+		w.mu.Lock()
+		w.begun++
+		w.mu.Unlock()
 		s = poll(s)
 		w.mu.Lock()
 		close(w.next)
-		w.latest, w.next = s, make(chan struct{})
+		w.latest, w.next, w.ended = s, make(chan struct{}), w.begun
 		w.mu.Unlock()
 	}
 }
@@ -156,10 +160,7 @@ func (w *watcher) snapshot(ctx context.Context) *doctor.Snapshot {
 		}
 	}
 	if wanted {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		w.wakeUp()
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, w.clock, wait)
 	defer cancel()
@@ -169,6 +170,33 @@ func (w *watcher) snapshot(ctx context.Context) *doctor.Snapshot {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.latest
+}
+
+func (w *watcher) wakeUp() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// pollNow returns a snapshot that was begun after the call, or else the newest one once wait has passed.
+func (w *watcher) pollNow(wait time.Duration) *doctor.Snapshot {
+	ctx, cancel := clockwork.WithTimeout(context.Background(), w.clock, wait)
+	defer cancel()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wakeUp()
+	for begun := w.begun; w.ended <= begun; {
+		next := w.next
+		w.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			begun = -1
+		case <-next:
+		}
+		w.mu.Lock()
+	}
 	return w.latest
 }
 

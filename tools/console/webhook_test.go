@@ -21,6 +21,7 @@ import (
 	"rocketd/internal/monitoring/web"
 	"rocketd/internal/testing/testkit"
 	"rocketd/internal/testing/testkit/bubble"
+	"rocketd/tools/doctor"
 	"rocketd/tools/i18n"
 )
 
@@ -45,6 +46,7 @@ func TestDroppedAlertsAreShownAndSentAgain(t *testing.T) {
 		cfg.ConsoleWebhookURL, cfg.ConsoleWebhookFormat, cfg.ConsoleURL = "http://"+l.Addr().String(), "DINGTALK", "https://ops.example.invalid/mq"
 		c := New(cfg, Deps{Broker: noBroker{}, Clock: cluster.clock})
 		c.client = fakeCluster{&cluster.Cluster}
+		c.newSnapshot = func(time.Duration) *doctor.Snapshot { return cluster.snapshot }
 		sender := c.newWebhook()
 		sender.SetDial(bubble.Dial)
 		c.webhook.Store(sender)
