@@ -24,6 +24,8 @@ var grpcLedger = []Entry{
 	{"grpc-any-master", "grpc", Deliberate, "The receive call of a simple consumer gets messages from any master of the topic. " +
 		"The Java Proxy waits only on the Broker that the call names.",
 		"Messages on the other Brokers would wait for several await durations, or forever; see apache/rocketmq-clients#679.", nil},
+	{"grpc-offsets", "grpc", Deliberate, "GetOffset and QueryOffset return offsets; the Java Proxy responds with UNIMPLEMENTED.",
+		"A tool that has only the gRPC port can compute a group's lag.", nil},
 	{"grpc-namespaces", "grpc", Deliberate, "A client's namespace selects its topics and consumer groups: a declared one has its own, and an " +
 		"undeclared one gets FORBIDDEN for those of another. A request with two namespaces, or one above 255 bytes, is rejected. " +
 		"The Java Proxy ignores namespaces.",

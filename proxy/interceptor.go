@@ -79,6 +79,10 @@ func rejectUnary(ctx context.Context, method string, req any, rejection *v2.Stat
 		return &v2.ChangeInvisibleDurationResponse{Status: rejection, ReceiptHandle: req.GetReceiptHandle()}, nil
 	case *v2.ForwardMessageToDeadLetterQueueRequest:
 		return &v2.ForwardMessageToDeadLetterQueueResponse{Status: rejection}, nil
+	case *v2.GetOffsetRequest:
+		return &v2.GetOffsetResponse{Status: rejection}, nil
+	case *v2.QueryOffsetRequest:
+		return &v2.QueryOffsetResponse{Status: rejection}, nil
 	case *v2.SyncLiteSubscriptionRequest:
 		return &v2.SyncLiteSubscriptionResponse{Status: rejection}, nil
 	}

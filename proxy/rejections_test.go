@@ -76,7 +76,7 @@ func TestUnknownMethodsAndNestedNamesAreRecordedWithoutTheClientsText(t *testing
 	require.NoError(t, err)
 	defer conn.Close()
 	const service = "/apache.rocketmq.v2.MessagingService/"
-	for _, method := range []string{service + "example", "/example.Service/Call", service + "PullMessage", service + "GetOffset"} {
+	for _, method := range []string{service + "example", "/example.Service/Call", service + "PullMessage", service + "UpdateOffset"} {
 		require.Equal(t, codes.Unimplemented, status.Code(conn.Invoke(client.ctx(), method, new(v2.Resource), new(v2.Resource))), method)
 	}
 
@@ -89,5 +89,5 @@ func TestUnknownMethodsAndNestedNamesAreRecordedWithoutTheClientsText(t *testing
 			counts[e.Request] += e.Count
 		}
 	}
-	require.Equal(t, map[string]int64{"UNKNOWN": 2, "PullMessage": 1, "GetOffset": 1}, counts)
+	require.Equal(t, map[string]int64{"UNKNOWN": 2, "PullMessage": 1, "UpdateOffset": 1}, counts)
 }

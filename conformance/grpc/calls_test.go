@@ -148,10 +148,12 @@ var calls = []call{
 		r.id = ""
 		return routed(topic)(r, topic, group)
 	}, ""},
-	{"get an offset", func(r *raw, _, _ string) (statusResponse, error) { return r.GetOffset(r.ctx(), &v2.GetOffsetRequest{}) }, ""},
+	{"get an offset", func(r *raw, _, _ string) (statusResponse, error) {
+		return r.GetOffset(r.ctx(), &v2.GetOffsetRequest{})
+	}, "grpc-offsets"},
 	{"query an offset", func(r *raw, _, _ string) (statusResponse, error) {
 		return r.QueryOffset(r.ctx(), &v2.QueryOffsetRequest{})
-	}, ""},
+	}, "grpc-offsets"},
 	{"update an offset", func(r *raw, _, _ string) (statusResponse, error) {
 		return r.UpdateOffset(r.ctx(), &v2.UpdateOffsetRequest{})
 	}, ""},

@@ -27,7 +27,7 @@ var methodNeeds = map[string]string{
 	"QueryRoute": "Topic:T Pub|Sub", "SendMessage": "Topic:T Pub", "RecallMessage": "Topic:T Pub", "EndTransaction": "Topic:T Pub",
 	"ReceiveMessage": consuming, "AckMessage": consuming, "ForwardMessageToDeadLetterQueue": consuming, "QueryAssignment": consuming,
 	"ChangeInvisibleDuration": consuming, "SyncLiteSubscription": consuming, "Telemetry": consuming, "Heartbeat": "Group:G Sub", "NotifyClientTermination": "Group:G Sub",
-	"PullMessage": unserved, "UpdateOffset": unserved, "GetOffset": unserved, "QueryOffset": unserved,
+	"GetOffset": consuming, "QueryOffset": "Topic:T Sub|Get", "PullMessage": unserved, "UpdateOffset": unserved,
 }
 
 // expectedForMethod returns the expected verdicts for a gRPC method. gRPC itself rejects unimplemented methods, before

@@ -278,7 +278,9 @@ func TestS9EveryRequestWithUsers(t *testing.T) {
 	c := startSecured(t, target.Binary, withUsers(target.Binary))
 	for name, got := range c.tryMethods() {
 		requireVerdicts(t, name, got, expectedForMethod(name))
-		compareWithJava(t, java, name, got, false)
+		if name != "GetOffset" && name != "QueryOffset" { // the ledger entry grpc-offsets
+			compareWithJava(t, java, name, got, false)
+		}
 	}
 	c.tryBroker(toBroker, java, func(r request, _ string) bool { return r.java != "" })
 }
