@@ -70,7 +70,10 @@ func (b *Broker) newClients() *clients.Manager {
 				Notify:                 cfg.NotifyConsumerIDsChangedEnable, RejectPullConsumers: cfg.RejectPullConsumerEnable,
 			}
 		},
-		OnSubscribe:     func(peerID uint64, consumers []protocol.ConsumerData) { b.positions.Subscribe(peerID, consumers) },
+		OnSubscribe: func(peerID uint64, consumers []protocol.ConsumerData) {
+			b.positions.Subscribe(peerID, consumers)
+			b.monitor.Subscribed(consumers)
+		},
 		CreateGroups:    func(names ...string) error { return b.positions.EnsureGroups(names) },
 		OnTopicsChanged: func() { b.registrar.TopicsChanged() },
 		OnProducerLeft:  func(c *remoting.Call) { b.dedup.Window.Left(bornHost(c)) },

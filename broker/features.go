@@ -71,6 +71,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 			State: &replication.State{InUse: b.archive.InUse, Serve: b.archive.Serve, Follow: b.archive.Follow, FollowConfig: b.followArchiveTimes,
 				LacksData: b.archive.AwaitsObjects, CheckInSync: b.archive.CheckInSync}},
 		{Name: "dormant groups", Recover: b.archive.Recover, Leases: &replication.Leases{Snapshot: b.archive.Snapshot, Apply: b.archive.Apply}},
+		{Name: "last subscriptions", Forget: byScan(b.monitor.Last.ForgetIf),
+			Leases: &replication.Leases{Snapshot: b.monitor.Last.Snapshot, Apply: b.monitor.Last.Apply}},
 		{Name: "deduplication", Recover: b.dedup.Fill},
 		{Name: "light queues", Master: sweeper.run},
 		{Name: "offset expiry", Master: expiry.run},

@@ -35,7 +35,7 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 			return monitor.Settings{Permission: cfg.BrokerPermission, FilterLag: cfg.EstimateAccumulation}
 		},
 
-		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delays: b.levels.offsets, Filters: b.filters,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delays: b.levels.offsets,
 		Producers: b.clients.Producers, Consumers: b.clients.Consumers, Stats: b.stats, Broadcasts: b.positions,
 		Lite: monitor.LiteGroups{
 			Parent: b.lite.Parent, BoundGroups: b.lite.BoundGroups,
@@ -46,11 +46,12 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 			"consumer_manager": l.consumer, "heartbeat": l.heartbeat, "transaction": l.endTransaction, "admin": l.admin, "reply": l.reply,
 		},
 
-		Addr: b.AdvertisedAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic, ExtFilter: extFilter,
+		Addr: b.AdvertisedAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic,
 		PendingPuts: b.replication.Pending.Len, ParkedRequests: b.parked.Len, CheckReady: b.CheckReady,
-		LocalMinOffset: func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
-		Popped:         func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
-		Latency:        func(match func(request, response int32) bool) remoting.Latency { return b.mux.Latency(match) },
+		ServesConsumers: func() bool { return b.replication.ActsAsMaster() && b.replication.CheckReadable() == nil },
+		LocalMinOffset:  func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
+		Popped:          func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
+		Latency:         func(match func(request, response int32) bool) remoting.Latency { return b.mux.Latency(match) },
 	})
 	m.Add(b.replication.Collect, &replication.Metrics)
 	m.Add(b.limits.Collect, &ratelimit.Metrics)

@@ -43,6 +43,7 @@ func TestEveryQueryOfTheDashboardFindsData(t *testing.T) {
 		}
 	}
 	require.NotEmpty(t, board.Panels)
+	legends[strings.Replace(autoscalerQuery(t, guides[0]), `="Billing"`, `!=""`, 1)] = ""
 
 	c := runWorkload(t, target.Binary, map[string]string{}).c
 	slave, err := c.AddSlave(target.Binary, nil)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // lag.go: consumer lag metrics by group and topic. Java: ConsumerLagCalculator. Message counts come from
-// metadata in memory. Latencies need the store time of a message, which may require a disk read, so each scrape has a
-// time budget and uses cached store times once that is spent. Popped but unacknowledged messages count as lag, although
-// the group's offset has already passed them.
+// metadata in memory, and from estimate.go for groups with a filter. Latencies need the store time of a message,
+// which may require a disk read, so each scrape has a time budget and uses cached store times once that is spent. Popped but
+// unacknowledged messages count as lag, although the group's offset has already passed them.
 // Deviations: LEDGER.md, metrics-lag, unread-queues.
 
 package monitor
@@ -18,10 +18,9 @@ import (
 
 	"rocketd/broker/internal/pop"
 	"rocketd/internal/base/metrics"
-	"rocketd/internal/filter"
+	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/store"
 	"rocketd/store/metadata"
 )
 
@@ -50,14 +49,15 @@ type lagPosition struct {
 // offsetTime is the store time of the message at an offset.
 type offsetTime struct{ offset, atMs int64 }
 
-// lagCollector caches, between scrapes, store times and the subscriptions of groups whose consumers have disconnected.
+// lagCollector caches store times and the counts of filters between scrapes.
 type lagCollector struct {
 	*Monitor
 
-	mu            sync.Mutex // serializes scrapes
-	storeTimes    map[lagPosition]offsetTime
-	subscriptions map[topicGroup]*protocol.SubscriptionData
-	first         int // index of the group at which the next scrape starts
+	mu         sync.Mutex // serializes scrapes
+	storeTimes map[lagPosition]offsetTime
+	estimates  map[topicGroup]*estimate
+	scrapes    int64
+	first      int // index of the group at which the next scrape starts
 }
 
 // topicGroup is a topic as consumed by one group.
@@ -66,37 +66,53 @@ type topicGroup struct{ topic, group string }
 // lagScrape is the state of one scrape.
 type lagScrape struct {
 	*lagCollector
-	nowMs         int64
-	deadline      time.Time
-	storeTimes    map[lagPosition]offsetTime // filled during this scrape, as the next scrape's cache
-	subscriptions map[topicGroup]*protocol.SubscriptionData
-	overBudget    bool // storeTimeBudget was used up, so some store times were not read
-	missing       int64
+	nowMs      int64
+	deadline   time.Time
+	storeTimes map[lagPosition]offsetTime // filled during this scrape, as the next scrape's cache
+	estimates  map[topicGroup]*estimate   // the same
+	sums       []*lagSum
+	jobs       []countJob
+	overBudget bool // storeTimeBudget was used up, so some store times were not read
+	missing    int64
 }
 
 func (l *lagCollector) collect(s *metrics.Scrape) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.Clock.Now()
-	r := &lagScrape{lagCollector: l, nowMs: now.UnixMilli(), deadline: now.Add(storeTimeBudget), storeTimes: map[lagPosition]offsetTime{}, subscriptions: map[topicGroup]*protocol.SubscriptionData{}}
+	r := &lagScrape{
+		lagCollector: l, nowMs: now.UnixMilli(), deadline: now.Add(storeTimeBudget),
+		storeTimes: map[lagPosition]offsetTime{}, estimates: map[topicGroup]*estimate{},
+	}
 	all := l.progress()
 	for i, turn, late := 0, l.first, false; i < len(all); i++ {
 		at := (turn + i) % len(all)
-		r.group(s, &all[at])
+		r.group(&all[at])
 		if r.overBudget && !late {
 			late, l.first = true, at // the next scrape resumes here
 		}
 	}
-	l.eachLiteGroup(func(group, parent string) { r.liteGroup(s, group, parent) })
+	l.eachLiteGroup(r.liteGroup)
+	r.countMatches()
+	for _, sum := range r.sums {
+		r.send(s, sum)
+	}
+	r.sendGroupLags(s)
 	s.Send(agesMissing, r.missing)
-	l.storeTimes, l.subscriptions = r.storeTimes, r.subscriptions
+	l.storeTimes, l.estimates = r.storeTimes, r.estimates
 }
 
 // progress returns the consumer offsets of every group and topic, including subscriptions without offsets yet. It omits
-// topics that a group no longer subscribes to.
+// topics that a group no longer subscribes to, and records those for the time when the group has stopped.
 func (m *Monitor) progress() []metadata.Progress {
 	known := map[topicGroup]bool{}
-	all := slices.DeleteFunc(m.Offsets.Progress(), func(p metadata.Progress) bool { return m.Unsubscribed(p.Group, p.Topic) })
+	all := slices.DeleteFunc(m.Offsets.Progress(), func(p metadata.Progress) bool {
+		omitted := m.Unsubscribed(p.Group, p.Topic)
+		if omitted && m.OriginalTopic(p.Topic, p.Group) == p.Topic {
+			m.Last.set(p.Group, p.Topic, lastSubscription{Omitted: true})
+		}
+		return omitted
+	})
 	for _, p := range all {
 		known[topicGroup{p.Topic, p.Group}] = true
 	}
@@ -117,25 +133,27 @@ func (m *Monitor) progress() []metadata.Progress {
 	return all
 }
 
-// group emits the lag metrics of one group and topic, unless either has been deleted.
-func (r *lagScrape) group(s *metrics.Scrape, p *metadata.Progress) {
+// group adds the sums of one group and topic, unless either has been deleted.
+func (r *lagScrape) group(p *metadata.Progress) {
 	topic, ok := r.Topics.Get(p.Topic)
-	_, exists := r.Groups.Get(p.Group)
+	group, exists := r.Groups.Get(p.Group)
 	if !ok || !exists || r.isLite(p.Group, p.Topic) || message.IsRetryTopic(p.Topic) || topic.Perm&r.Settings().Permission&(protocol.PermRead|protocol.PermWrite) == 0 {
 		return
 	}
-	sum := newLagSum(r.filter(p))
-	r.topic(&sum, topic, p)
-	r.send(s, &sum, p, false)
-	retrySum, pops := newLagSum(entryFilter{}), r.Stats.Pops(p.Topic, p.Group)
+	sum, retrySum := newLagSum(p, false), newLagSum(p, true)
+	sum.estimate = r.estimate(group, topic)
+	sum.wanted = r.wants(group, p.Topic)
+	r.topic(sum, topic, p)
+	r.sums = append(r.sums, sum)
+	pops := r.Stats.Pops(p.Topic, p.Group)
 	for _, name := range []string{message.PopRetryTopic(p.Topic, p.Group), message.PopRetryTopicV2(p.Topic, p.Group)} {
 		if retry, ok := r.Topics.Get(name); ok {
 			pops = true
-			r.topic(&retrySum, retry, &metadata.Progress{Topic: name, Group: p.Group, Committed: r.Offsets.QueryAll(p.Group, name)})
+			r.topic(retrySum, retry, &metadata.Progress{Topic: name, Group: p.Group, Committed: r.Offsets.QueryAll(p.Group, name)})
 		}
 	}
-	if pops {
-		r.send(s, &retrySum, p, true)
+	if retrySum.wanted = sum.wanted; pops {
+		r.sums = append(r.sums, retrySum)
 	}
 }
 
@@ -149,8 +167,8 @@ func (r *lagScrape) topic(sum *lagSum, topic *protocol.TopicConfig, p *metadata.
 	}
 }
 
-func (r *lagScrape) send(s *metrics.Scrape, sum *lagSum, p *metadata.Progress, retry bool) {
-	labels := []string{p.Topic, p.Group, strconv.FormatBool(retry), strconv.FormatBool(r.IsSystemTopic(p.Topic) || isSystemGroup(p.Group))}
+func (r *lagScrape) send(s *metrics.Scrape, sum *lagSum) {
+	labels := []string{sum.topic, sum.group, strconv.FormatBool(sum.retry), strconv.FormatBool(r.IsSystemTopic(sum.topic) || isSystemGroup(sum.group))}
 	s.Send(lagMessages, sum.lag, labels...)
 	s.Send(inflightMessages, sum.inflight, labels...)
 	s.Send(readyMessages, sum.ready, labels...)
@@ -158,27 +176,40 @@ func (r *lagScrape) send(s *metrics.Scrape, sum *lagSum, p *metadata.Progress, r
 	s.Send(queueingLatency, r.age(sum.oldestReady), labels...)
 }
 
-// entryFilter matches consume queue entries; nil functions match all.
-type entryFilter struct {
-	tags func(tagsCode int64) bool
-	ext  func(ext *store.ExtUnit) bool
-}
-
-// lagSum is a group's lag in a topic, summed over its queues.
+// lagSum is a group's lag in a topic or in its POP retry topics, summed over the queues.
 type lagSum struct {
-	entryFilter
+	topicGroup
+	retry                bool
 	lag, inflight, ready int64
 	oldest, oldestReady  int64 // store times of the oldest unconsumed and undelivered message, or math.MaxInt64
+
+	owed   int64 // the part of groupLag
+	wanted bool  // owed counts
+
+	estimate *estimate      // nil if every message counts
+	filtered []queueOffsets // the queues that countMatches has yet to add
 }
 
-func newLagSum(want entryFilter) lagSum {
-	return lagSum{entryFilter: want, oldest: math.MaxInt64, oldestReady: math.MaxInt64}
+func newLagSum(p *metadata.Progress, retry bool) *lagSum {
+	return &lagSum{topicGroup: topicGroup{p.Topic, p.Group}, retry: retry, oldest: math.MaxInt64, oldestReady: math.MaxInt64}
+}
+
+// queueOffsets is where a group stands in a queue.
+type queueOffsets struct {
+	id                      int32
+	committed, pulled, owed int64
+}
+
+// add counts a queue. from returns the number of the group's messages from an offset on.
+func (sum *lagSum) add(q queueOffsets, from func(offset int64) int64) {
+	lag, ready := from(q.committed), from(q.pulled)
+	sum.lag, sum.ready, sum.inflight, sum.owed = sum.lag+lag, sum.ready+ready, sum.inflight+max(lag-ready, 0), sum.owed+from(q.owed)
 }
 
 // queue adds the lag of one queue to sum. As in Java, a group without an offset has no lag, except in a write-only
 // queue.
 func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *metadata.Progress, id int32) {
-	_, end, _ := r.store.QueueRange(p.Topic, id)
+	start, end, _ := r.store.QueueRange(p.Topic, id)
 	committed, ok := p.Committed[id]
 	if !ok && (!isWriteOnlyQueue(topic, id) || len(p.Committed) == 0) {
 		committed = end
@@ -189,9 +220,12 @@ func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *metadata.
 	}
 	popped := r.Popped(pop.Queue{Topic: p.Topic, Group: p.Group, QueueID: id})
 	pulled = max(pulled, popped.OrderedEnd) // ordered POP does not advance the offset until messages are acknowledged
-	sum.lag += r.count(sum, p.Topic, id, committed, end) + popped.Inflight
-	sum.inflight += r.count(sum, p.Topic, id, committed, pulled) + popped.Inflight
-	sum.ready += r.count(sum, p.Topic, id, pulled, end)
+	sum.lag, sum.inflight, sum.owed = sum.lag+popped.Inflight, sum.inflight+popped.Inflight, sum.owed+popped.Inflight
+	if q := (queueOffsets{id, committed, pulled, r.owedFrom(topic, p, id, start, end)}); sum.estimate == nil {
+		sum.add(q, func(offset int64) int64 { return max(end-offset, 0) })
+	} else {
+		r.addFiltered(sum, q, start, end)
+	}
 	at := lagPosition{topic: p.Topic, group: p.Group, queueID: id}
 	first := min(committed, popped.Oldest)
 	stored := r.cachedStoreTime(at, first, end, sum.oldest)
@@ -203,31 +237,67 @@ func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *metadata.
 	sum.oldestReady = min(sum.oldestReady, stored)
 }
 
-// filter returns the part of a group's filter that can be evaluated on consume queue entries. Java:
-// calculateMessageCount.
-func (r *lagScrape) filter(p *metadata.Progress) (want entryFilter) {
-	key := topicGroup{p.Topic, p.Group}
-	sub, ok := r.Consumers.Subscription(p.Group, p.Topic)
-	if !ok {
-		sub, ok = r.lagCollector.subscriptions[key]
+// estimate returns the counts of a group's filter, or nil if every message counts. Without consumers the filter is that of the last
+// ones, and consume.tags: either may be that of the next.
+func (r *lagScrape) estimate(group *protocol.GroupConfig, topic *protocol.TopicConfig) *estimate {
+	key := topicGroup{topic.TopicName, group.GroupName}
+	var f lagFilter
+	if sub, ok := r.Consumers.Subscription(key.group, key.topic); ok {
+		current := lastSubscriptionOf(group, sub)
+		r.Last.set(key.group, key.topic, current)
+		f.tags, f.sql = current.Tags, current.SQL
+	} else {
+		last := r.Last.get(key.group, key.topic)
+		f = lagFilter{last.Tags, group.Attributes[attribute.ConsumeTags], last.SQL}
 	}
-	if !ok || !r.Settings().FilterLag {
-		return want
+	if !r.Settings().FilterLag {
+		return nil
 	}
-	r.subscriptions[key] = sub
-	if filter.IsTag(sub.ExpressionType) {
-		want.tags = filter.Tags(sub)
-	} else if f, ok := r.Filters.Get(p.Group, p.Topic); ok {
-		want.ext = r.ExtFilter(f)
+	e := r.lagCollector.estimates[key]
+	if e == nil || e.filter != f || e.topic != topic {
+		e = newEstimate(f, topic)
 	}
-	return want
+	if e != nil {
+		r.estimates[key] = e
+	}
+	return e
 }
 
-func (r *lagScrape) count(want *lagSum, topic string, queueID int32, from, to int64) int64 {
-	if from >= to || want.tags == nil && want.ext == nil {
-		return max(to-from, 0)
+// addFiltered leaves a queue to countMatches.
+func (r *lagScrape) addFiltered(sum *lagSum, q queueOffsets, start, end int64) {
+	clamp := func(offset int64) int64 { return min(max(offset, start), end) }
+	q.committed, q.pulled = clamp(q.committed), clamp(max(q.pulled, q.committed)) // a pull offset can be stale
+	t := sum.estimate.tally(q.id)
+	if t.setRange(min(q.committed, q.owed), q.pulled, end); t.from < end {
+		t.local = r.LocalMinOffset(sum.topic, q.id)
+		sum.filtered, r.jobs = append(sum.filtered, q), append(r.jobs, countJob{sum.estimate, t})
 	}
-	return r.store.Estimate(topic, queueID, from, to, want.tags, want.ext)
+}
+
+// countMatches completes the sums of the groups that have a filter.
+func (r *lagScrape) countMatches() {
+	if len(r.jobs) == 0 {
+		return
+	}
+	r.scrapes++
+	c, deadline := counter{store: r.store, budget: countBudget, histograms: map[block]histogram{}}, r.Clock.Now().Add(countTimeout)
+	c.run(r.jobs, r.scrapes, func() bool { return r.abandoned() || r.Clock.Now().After(deadline) })
+	for _, sum := range r.sums {
+		if len(sum.filtered) > 0 {
+			sum.estimate.updateShare()
+		}
+		for _, q := range sum.filtered {
+			t := sum.estimate.tally(q.id)
+			sum.add(q, func(offset int64) int64 { return sum.estimate.matching(t, offset) })
+		}
+	}
+}
+
+// abandoned reports whether all callers of this scrape have gone. It then reads no more, but still sends every series, because a new
+// caller may share the result.
+func (m *Monitor) abandoned() bool {
+	registry, ok := m.Registry.(interface{ Abandoned() bool })
+	return ok && registry.Abandoned()
 }
 
 func (r *lagScrape) age(storedMs int64) int64 {
@@ -245,7 +315,7 @@ func (r *lagScrape) cachedStoreTime(at lagPosition, offset, end, oldestSoFar int
 	}
 	found, ok := r.lagCollector.storeTimes[at]
 	if !ok || found.offset != offset {
-		if late := r.Clock.Now().After(r.deadline); !late || !ok && oldestSoFar == math.MaxInt64 {
+		if late := r.abandoned() || r.Clock.Now().After(r.deadline); !late || (!ok && oldestSoFar == math.MaxInt64) {
 			first, _, _ := r.store.QueueRange(at.topic, at.queueID)
 			found, ok = offsetTime{offset, r.storeTime(at.topic, at.queueID, max(offset, first), math.MaxInt64)}, true
 		} else {

@@ -34,15 +34,28 @@ func (noBroadcasts) BroadcastOffsets(_, _ string) (map[int32]int64, bool) { retu
 // newMonitor returns a Monitor of group G and topic T, whose four queues have ten messages each, and a registry with
 // its lag metrics.
 func newMonitor(t *testing.T) (*Monitor, *prometheus.Registry) {
-	disk, clock, cfg := vfs.NewMem(), clockwork.NewFakeClock(), store.DefaultConfig()
-	cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MaxHashSlotNum, cfg.MaxIndexNum = "/store", 64<<10, 400, 50, 200
-	st, err := store.Open(cfg, store.Deps{FS: disk, Clock: clock})
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, st.Close()) })
+	m := openMonitor(t, false)
 	for i := range int32(40) {
-		_, err := st.Put(&message.Message{Topic: "T", QueueID: i % 4, Body: []byte("x")})
+		_, err := m.store.Put(&message.Message{Topic: "T", QueueID: i % 4, Body: []byte("x")})
 		require.NoError(t, err)
 	}
+	require.NoError(t, m.Topics.Put(protocol.NewTopicConfig("T", 4, 4, 6)))
+	require.NoError(t, m.Groups.Put(protocol.NewGroupConfig("G")))
+	return m, lagRegistry(t, m)
+}
+
+// openMonitor returns a Monitor of an empty store.
+func openMonitor(t testing.TB, onDisk bool) *Monitor {
+	disk, clock, cfg := vfs.NewMem(), clockwork.NewFakeClock(), store.DefaultConfig()
+	cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize, cfg.MaxHashSlotNum, cfg.MaxIndexNum = "/store", 256<<10, 6000, 50, 200
+	deps := store.Deps{FS: disk, Clock: clock}
+	if onDisk {
+		cfg.StorePathRootDir, cfg.CommitLogFileSize, cfg.ConsumeQueueFileSize = t.TempDir(), 64<<20, 600_000
+		deps = store.Deps{FS: vfs.OS, Clock: clockwork.NewRealClock()}
+	}
+	st, err := store.Open(cfg, deps)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, st.Close()) })
 	file := func(name string) *jsontable.File {
 		return &jsontable.File{Path: "/config/" + name, FS: disk, Clock: clock}
 	}
@@ -50,15 +63,20 @@ func newMonitor(t *testing.T) (*Monitor, *prometheus.Registry) {
 	m := New(Deps{
 		Clock: clock, Topics: metadata.NewTopics(file("topics")), Groups: metadata.NewGroups(file("groups")), Offsets: metadata.NewOffsets(file("offsets")),
 		Consumers: clients.NewConsumers(), Stats: stats.New(clock, isSystem), Broadcasts: noBroadcasts{}, IsSystemTopic: isSystem,
-		Settings: func() Settings { return Settings{Permission: 6} },
-		Popped:   func(pop.Queue) Popped { return Popped{Oldest: math.MaxInt64} },
+		ServesConsumers: func() bool { return true },
+		LocalMinOffset:  func(string, int32) int64 { return 0 },
+		Settings:        func() Settings { return Settings{Permission: 6, FilterLag: true} },
+		Popped:          func(pop.Queue) Popped { return Popped{Oldest: math.MaxInt64} },
 	})
 	m.Open(st, nil, nil)
-	require.NoError(t, m.Topics.Put(protocol.NewTopicConfig("T", 4, 4, 6)))
-	require.NoError(t, m.Groups.Put(protocol.NewGroupConfig("G")))
+	return m
+}
+
+// lagRegistry returns a registry with lag metrics that have cached nothing yet.
+func lagRegistry(t testing.TB, m *Monitor) *prometheus.Registry {
 	registry := prometheus.NewPedanticRegistry()
 	require.NoError(t, registry.Register(lagMetrics.Collector(nil, (&lagCollector{Monitor: m}).collect)))
-	return m, registry
+	return registry
 }
 
 func TestPoppedMessagesCountAsLag(t *testing.T) {

@@ -14,11 +14,9 @@ import (
 	"strings"
 
 	"rocketd/compat"
-	"rocketd/internal/base/metrics"
 	"rocketd/internal/model/timeseries"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
-	"rocketd/store/metadata"
 )
 
 // LiteGroups describes the lite consumer groups.
@@ -106,10 +104,11 @@ func (m *Monitor) litePosition(group, parent string) timeseries.Position {
 	}
 }
 
-func (r *lagScrape) liteGroup(s *metrics.Scrape, group, parent string) {
+func (r *lagScrape) liteGroup(group, parent string) {
 	lag := r.Lite.Lag(group)
-	r.send(s, &lagSum{
+	r.sums = append(r.sums, &lagSum{
+		topicGroup: topicGroup{parent, group}, owed: lag.Messages, wanted: true,
 		lag: lag.Messages, inflight: lag.Inflight, ready: lag.Messages - lag.Inflight,
 		oldest: cmp.Or(lag.OldestMs, math.MaxInt64), oldestReady: cmp.Or(lag.OldestReadyMs, math.MaxInt64),
-	}, &metadata.Progress{Topic: parent, Group: group}, false)
+	})
 }

@@ -44,8 +44,8 @@ type Popped struct {
 type Deps struct {
 	Clock                              clockwork.Clock
 	Log                                zerolog.Logger
-	Registry                           prometheus.Registerer
-	Labels                             prometheus.Labels // the constant labels of every metric
+	Registry                           prometheus.Registerer // may have a method Abandoned, as web.Registry does
+	Labels                             prometheus.Labels     // the constant labels of every metric
 	BrokerName, CommitLogDir, QueueDir string
 	Settings                           func() Settings
 
@@ -53,7 +53,6 @@ type Deps struct {
 	Groups     *metadata.Groups
 	Offsets    *metadata.Offsets
 	Delays     *metadata.Delays
-	Filters    *metadata.Filters
 	Producers  *clients.Producers
 	Consumers  *clients.Consumers
 	Stats      *stats.Stats
@@ -68,7 +67,7 @@ type Deps struct {
 	OriginalTopic               func(topic, group string) string        // maps a POP retry topic to the original topic
 	LocalMinOffset              func(topic string, queueID int32) int64 // without the archive
 	IsSystemTopic               func(topic string) bool
-	ExtFilter                   func(*metadata.Filter) func(*store.ExtUnit) bool
+	ServesConsumers             func() bool // as master or acting master
 	Latency                     func(match func(request, response int32) bool) remoting.Latency
 	PendingPuts, ParkedRequests func() int
 	CheckReady                  func() error
@@ -78,6 +77,8 @@ type Deps struct {
 // Monitor holds the collectors of one Broker.
 type Monitor struct {
 	Deps
+	Last LastSubscriptions
+
 	store        *store.Store
 	timer        *delay.Timer // nil if the timer is disabled
 	transactions *transaction.Service

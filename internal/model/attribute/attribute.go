@@ -41,6 +41,7 @@ const (
 	SubscriptionHold = "subscription.hold"
 	ConsumeFrom      = "consume.from"
 	ConsumeTopics    = "consume.topics"
+	ConsumeTags      = "consume.tags"
 
 	Mixed       = "MIXED"
 	Lite        = "LITE"
@@ -72,6 +73,7 @@ var Group = Schema{
 	SubscriptionHold:                    {boolean: true},
 	ConsumeFrom:                         {valid: checkConsumeFrom},
 	ConsumeTopics:                       {valid: checkConsumeTopics},
+	ConsumeTags:                         {valid: checkConsumeTags},
 	"priority.factor":                   {number: true, min: 0, max: 100},
 	"lite.bind.topic":                   {},
 	"lite.sub.model":                    {values: []string{"Shared", "Exclusive"}},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// consume.go: the values of the group attributes consume.from and consume.topics. Java has no equivalent.
+// consume.go: the values of the group attributes consume.from, consume.topics and consume.tags. Java has no equivalent.
 
 package attribute
 
@@ -52,6 +52,16 @@ func checkConsumeTopics(value string) error {
 	for _, topic := range SplitTopics(value) {
 		if err := message.ValidTopic(topic); err != nil {
 			return protocol.Errorf(protocol.InvalidParameter, "%s must be topics that are separated by %q: %v", ConsumeTopics, topicSeparator, err)
+		}
+	}
+	return nil
+}
+
+// checkConsumeTags rejects other separators than ||, because a list that no tag equals would hide the group's lag.
+func checkConsumeTags(value string) error {
+	for tag := range strings.SplitSeq(value, "||") {
+		if strings.TrimSpace(tag) == "" || strings.ContainsAny(tag, "|"+topicSeparator) {
+			return protocol.Errorf(protocol.InvalidParameter, "%s must be tags that are separated by ||, as in paid||refund, but is %q", ConsumeTags, value)
 		}
 	}
 	return nil

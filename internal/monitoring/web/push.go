@@ -6,10 +6,12 @@
 package web
 
 import (
+	"context"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // PushConfig configures the OpenTelemetry metrics export.
@@ -39,7 +41,12 @@ func defaultPushConfig() PushConfig {
 func (e Exporter) Pushes() bool { return e == OTLPGRPC || e == Log }
 
 // Gatherer returns the metrics that /metrics serves. Call it after Listen.
-func (s *Server) Gatherer() prometheus.Gatherer { return limited{s.registry, s.limit} }
+func (s *Server) Gatherer() prometheus.Gatherer {
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		defer s.registry.await(context.Background())()
+		return limited{s.registry, s.limit}.Gather()
+	})
+}
 
 // LabelsAsWritten maps each label name in metricsLabel from its sanitized Prometheus form to its original spelling.
 func (c *ExporterConfig) LabelsAsWritten() map[string]string {

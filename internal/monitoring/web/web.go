@@ -50,7 +50,7 @@ const (
 
 // Server serves metrics, health checks and mounted handlers on one port.
 type Server struct {
-	registry     *prometheus.Registry
+	registry     *Registry
 	log          zerolog.Logger
 	parts        []Part
 	mounted      map[string]http.Handler
@@ -69,7 +69,7 @@ type Server struct {
 
 // New returns a Server with the Go runtime and process metrics registered.
 func New(log zerolog.Logger) *Server {
-	s := &Server{registry: prometheus.NewRegistry(), mounted: map[string]http.Handler{}, log: log.With().Str("part", "web").Logger()}
+	s := &Server{registry: &Registry{Registry: prometheus.NewRegistry()}, mounted: map[string]http.Handler{}, log: log.With().Str("part", "web").Logger()}
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return s
 }
@@ -194,10 +194,11 @@ func readOnly(read http.HandlerFunc) http.Handler {
 }
 
 func (s *Server) metrics() http.Handler {
-	gatherer := s.Gatherer()
+	gatherer := limited{s.registry, s.limit}
 	options := promhttp.HandlerOpts{EnableOpenMetrics: true, ErrorHandling: promhttp.ContinueOnError, ErrorLog: gatherLog{s.log}, CoalesceGather: true}
 	text, open := promhttp.HandlerFor(gatherer, options), promhttp.HandlerFor(uniqueFamilies{gatherer}, options)
 	return readOnly(func(w http.ResponseWriter, r *http.Request) {
+		defer s.registry.await(r.Context())()
 		if expfmt.NegotiateAccept(r.Header, expfmt.DefaultOpenMetricsAcceptedFormats()...).FormatType() == expfmt.TypeOpenMetrics {
 			open.ServeHTTP(w, r)
 			return
