@@ -166,8 +166,10 @@ func (b *Broker) endTransactionOnce(c *remoting.Call, h *protocol.EndTransaction
 		return nil, err
 	}
 	b.recordOutcome(c, half, h, result)
-	if _, strict := c.Request().Field(protocol.OnlyIfUndecidedField); strict && err == nil && !result.Applied {
-		return nil, protocol.Errorf(protocol.SystemError, "the transaction is already committed or rolled back")
+	if _, strict := c.Request().Field(protocol.OnlyIfUndecidedField); strict && err == nil {
+		if b.transactions.Publish(half); !result.Applied {
+			return nil, protocol.Errorf(protocol.SystemError, "the transaction is already committed or rolled back")
+		}
 	}
 	waits, missing := !c.Request().IsOneway() || (commit && (result.MustBeDurable || b.replication.ConfirmsWrites())), b.replication.Durability()
 	if err == nil && waits && missing != 0 && !commit {

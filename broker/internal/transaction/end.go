@@ -7,6 +7,7 @@
 package transaction
 
 import (
+	"errors"
 	"slices"
 
 	"rocketd/internal/model/diagnostics"
@@ -90,6 +91,18 @@ func (s *Service) End(half *message.Message, commit, fromCheck bool) (diagnostic
 		s.addWaiting(half, -1)
 	}
 	return result, s.decide(t, next)
+}
+
+// Publish writes the op records of a transaction that End has decided. Tools list the half messages without one, so an operator's
+// next command would otherwise select this transaction again. A failure changes no outcome, and the write is retried.
+func (s *Service) Publish(half *message.Message) {
+	var err error
+	if half.QueueID == message.SlowHalfQueue && !s.isDecided(half.QueueID, half.QueueOffset) { // no round has seen it since the start
+		err = s.release(half.QueueOffset)
+	}
+	if err = errors.Join(err, s.WriteOps()); err != nil {
+		s.logger.Warn().Err(err).Str("uniqKey", half.UniqKey()).Msg("failed to write the op record of a resolved transaction; tools list it until a retry succeeds")
+	}
 }
 
 // contradiction returns the cause of the anomaly if a request contradicts a final outcome.
