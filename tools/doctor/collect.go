@@ -180,7 +180,8 @@ func (l *collector) queryBroker(b *Broker) error {
 	if b.ID == adminclient.MasterID && (len(l.slavesOf(b)) > 0 || b.Config["brokerRole"] == "SYNC_MASTER") {
 		b.Slaves, _ = l.HAStatus(b.Addr) // the error is ignored: 4.x Brokers do not support this request
 	}
-	if l.At.Sub(b.undecidedAt) >= time.Minute { // at most once a minute: reading half messages is expensive
+	// Reading half messages is expensive, so it is repeated within a minute only to see a finding end.
+	if l.At.Sub(b.undecidedAt) >= time.Minute || producersGone(l.Snapshot, b) != nil {
 		b.Undecided, _, b.undecidedErr = l.UndecidedAt(b.Holder) // some Broker versions do not allow reading half messages
 		b.undecidedAt = l.At
 	}

@@ -94,6 +94,7 @@ func (l *collector) queryGroups() {
 		l.findUnorderedFIFO(g)
 	})
 	l.findUncommitted()
+	l.dropExpiredLag()
 	slices.SortFunc(l.Groups, func(a, b *Group) int { return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name)) })
 	for rank, g := range l.Groups {
 		old := cmp.Or(l.prev.groups[g.Name], &Group{})

@@ -15,6 +15,7 @@ import (
 
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/routestate"
+	"rocketd/protocol/message"
 	"rocketd/tools/adminclient"
 	"rocketd/tools/i18n"
 )
@@ -78,12 +79,12 @@ func (s *Snapshot) DiscardsOf(g *Group) []Discards {
 	})
 }
 
-// discardFindings reports each discard that nobody has requested, until it is dismissed.
+// discardFindings reports each discard that nobody has requested, until it is dismissed or its group is deleted.
 func (s *Snapshot) discardFindings() (found []*Finding) {
 	for _, d := range s.Discards {
 		g := s.groups[d.Group]
 		stillDiffer := d.Cause == diagnostics.CauseSubscriptions && g != nil && g.mismatch.broker != nil // subscriptionsDiffer reports them
-		if stillDiffer || d.Intended() && !s.isStranded(d, g) {
+		if stillDiffer || (d.Intended() && !s.isStranded(d, g)) || s.isDeleted(d.Group) {
 			continue
 		}
 		f := &Finding{Kind: "messages-discarded", Subject: cmp.Or(d.Group, d.Topic, d.Broker), Group: g, Since: d.First, Evidence: d.evidence(),
@@ -100,12 +101,23 @@ func (s *Snapshot) discardFindings() (found []*Finding) {
 		if f.ServerSide = d.Group == ""; d.Group != "" {
 			f.detail += "/" + d.Topic
 		}
+		if t := s.topics[d.Topic]; g != nil && t != nil && !t.System {
+			f.topics = []string{d.Topic}
+		}
 		if d.Cause == diagnostics.CauseUndeliverable {
 			f.Kind, f.detail = "scheduled-lost", ""
 		}
 		found = append(found, f)
 	}
 	return found
+}
+
+// isDeleted reports whether every Broker has responded, and none has the group.
+func (s *Snapshot) isDeleted(group string) bool {
+	if group == "" || s.groups[group] != nil || message.IsSystemGroup(group) || strings.HasPrefix(group, message.LMQPrefix) { // a snapshot omits the last two
+		return false
+	}
+	return s.NamesErr == nil && !slices.ContainsFunc(s.AllServing(), func(b *Broker) bool { return b.Err != nil })
 }
 
 // messagesSkipped reports the discards that are by design. A truncation removes only unacknowledged messages.

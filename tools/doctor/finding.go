@@ -49,6 +49,8 @@ type Finding struct {
 	cause  string        // distinguishes findings of one kind that need different remedies
 	grace  time.Duration // how long the problem must last before it is reported
 
+	topics []string // if not nil, the only topics that a finding about a Broker or a group concerns
+
 	recurred time.Time // when a loss last occurred; that ends an earlier dismissal without a duration
 
 	isNote             bool // healthy applications have it too, so it does not withhold the all-clear
@@ -175,6 +177,9 @@ func (s *Snapshot) selectAbout(name string, results []Finding) (found []Finding)
 			relevant = f.Topic == name || f.Subject == name || topics[f.Topic]
 		case b != nil && b.Err == nil:
 			relevant = brokers[b.Name] || f.Kind == "store-lost" // the Broker no longer knows which topics and groups it had
+		}
+		if f.topics != nil && f.Subject != name && registered {
+			relevant = relevant && slices.ContainsFunc(f.topics, func(topic string) bool { return topic == name || topics[topic] })
 		}
 		if relevant || f.anyGroup && !registered || f.Kind == "consumption-blocked" && blocked[f.Subject] {
 			found = append(found, f)

@@ -336,17 +336,18 @@ func timerLate(s *Snapshot, b *Broker) *Finding {
 
 func producersGone(_ *Snapshot, b *Broker) *Finding {
 	var groups i18n.List
+	var topics []string
 	count := 0
 	for _, u := range b.Undecided {
 		if u.Checked && u.Producers == 0 {
-			groups, count = append(groups, u.Group), count+u.Count
+			groups, topics, count = append(groups, u.Group), append(topics, u.Topics...), count+u.Count
 		}
 	}
 	if count == 0 {
 		return nil
 	}
 	return &Finding{
-		Level: Critical, What: i18n.T("{1} unresolved {1|transaction|transactions} with no producer to check", count),
+		Level: Critical, What: i18n.T("{1} unresolved {1|transaction|transactions} with no producer to check", count), topics: topics,
 		Evidence: i18n.T("No producer of {1} is connected.", groups[:min(len(groups), 5)]), Page: "waiting", Command: i18n.Command("producer", "-b", b.Addr),
 		Remedy: i18n.T("Start a producer soon: the Broker discards the half messages after fileReservedTime, or sooner with transactionCheckMax."),
 	}

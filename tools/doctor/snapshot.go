@@ -183,6 +183,8 @@ type Group struct {
 	Readings []*Reading
 	Behind   map[protocol.MessageQueue]*Queue
 	Beyond   map[protocol.MessageQueue]protocol.ConsumeOffset // queues whose consumer offset exceeds the maximum offset
+	// the minimum offsets of the queues in which the consumer offset is lower, because messages have expired
+	ExpiredBefore map[protocol.MessageQueue]int64
 	// the connected consumers; nil if there are none or the query failed
 	Online  *protocol.ConsumerConnection
 	Via     *Broker // the Broker that listed the connected consumers
