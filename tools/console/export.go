@@ -70,7 +70,7 @@ func (e *export) add(m *adminclient.Message) {
 
 // addCSV adds a row. Its last cell says whether the body's cell differs from the body, because it is cut or escaped.
 func (e *export) addCSV(m *adminclient.Message) {
-	topic, c := m.Topic, content{partial: true}
+	topic, c := realTopic(m), content{partial: true}
 	if e.group != "" {
 		topic = originTopic(m, e.group)
 	}
@@ -137,15 +137,22 @@ func (rq *request) exportDeadLetters() (*page, error) {
 
 // exportMessages exports all results of a search, not only those of the current page.
 func (rq *request) exportMessages() (*page, error) {
-	c, _, err := rq.searchCriteria()
+	c, _, err := rq.searchCriteria(true)
 	e, exportErr := rq.newExport("")
 	switch err = cmp.Or(err, exportErr); {
 	case err != nil:
 		return nil, err
 	case c.key != "":
 		rq.form.Del("skip")
-		found := rq.queryIndex(c, e.add)
-		return e.finish("messages", found.Lead != nil || found.Links != nil)
+		search := rq.searchByKey(c, e)
+		if search.capped {
+			return nil, reject(http.StatusConflict, i18n.T(
+				"Export failed: a Broker returns at most {1} messages per key and second, and this key has more. Export by topic and time instead.", maxByKey))
+		}
+		if search.unindexed != nil {
+			return nil, reject(http.StatusConflict, i18n.T("Export failed: {1} has messageIndexEnable=false. Export by topic and time instead.", search.unindexed[0]))
+		}
+		return e.finish("messages", false)
 	case c.topic == nil:
 		return nil, reject(http.StatusBadRequest, i18n.T("Enter a topic, a message ID or a key."))
 	}

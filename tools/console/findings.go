@@ -24,6 +24,7 @@ const (
 // findingCard shows one finding in full, and further findings of the same kind and cause in one line each.
 type findingCard struct {
 	doctor.Finding
+	Advice  cell   // the Remedy, with links to the console's forms
 	Dismiss string // URL of the page that dismisses the finding; empty for a read-only user
 	Equal   []findingCard
 	More    *cell
@@ -53,7 +54,8 @@ func (rq *request) noteTable() section {
 	}
 	for _, equal := range doctor.GroupEqual(rq.cluster.Noted) {
 		for _, f := range first(maxEqualShown, equal) {
-			s.add(cell{Text: f.Subject, Note: f.What, Link: f.Page}, cell{Text: rq.findingCard(f).Evidence, Note: f.Remedy})
+			card := rq.findingCard(f)
+			s.add(cell{Text: f.Subject, Note: f.What, Link: f.Page}, cell{Text: card.Evidence, Note: card.Advice.Text, More: card.Advice.More})
 		}
 	}
 	return s
@@ -95,7 +97,7 @@ func (rq *request) findingCard(f doctor.Finding) findingCard {
 	case f.Topic != "" && rq.authorize(rq.viewer, remoting.OnTopic(f.Topic, protocol.Get)) != nil:
 		f.Evidence = i18n.T("Details require the Get permission on this topic.")
 	}
-	card := findingCard{Finding: f}
+	card := findingCard{Finding: f, Advice: rq.adviceOf(f)}
 	if f.Level != doctor.OK && rq.mayChange() && rq.path != "dismiss" && rq.path != "plan" {
 		card.Dismiss = pageURL("dismiss", "id", f.ID)
 	}

@@ -61,8 +61,9 @@ func (rq *request) group() (*page, error) {
 		}
 	}
 	var lag int64
-	for _, at := range offsets {
-		lag += lagOf(at)
+	for mq, at := range offsets {
+		at.ConsumerOffset = max(at.ConsumerOffset, g.ExpiredBefore[mq])
+		offsets[mq], lag = at, lag+lagOf(at)
 	}
 	inflight := min(rq.inflight(g), lag)
 	rates := rq.groupRates(g)

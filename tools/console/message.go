@@ -30,6 +30,14 @@ func messageLink(m *adminclient.Message) cell {
 	return cell{Text: strings.Clone(i18n.Shorten(m.ID(), 80)), ID: true, Link: "message?" + messageValues(m).Encode()}
 }
 
+// placeOf names a message's topic, and its position unless it has none there yet.
+func placeOf(m *adminclient.Message) i18n.List {
+	if isHeld(m) {
+		return i18n.List{realTopic(m), m.Holder.Name}
+	}
+	return i18n.List{m.Topic, positionOf(m)}
+}
+
 func errNoMessage() error {
 	return reject(http.StatusNotFound, i18n.T("There is no such message. It may have expired."))
 }
@@ -77,10 +85,10 @@ func (rq *request) message() (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &page{Nav: "messages", Title: i18n.T("Message {1}", i18n.Shorten(cmp.Or(m.Keys(), m.ID()), 60)), Lead: i18n.List{m.Topic, positionOf(m)}}
-	p.add(rq.timeline(m), section{Facts: []tile{
+	p := &page{Nav: "messages", Title: i18n.T("Message {1}", i18n.Shorten(cmp.Or(m.Keys(), m.ID()), 60)), Lead: placeOf(m)}
+	p.add(rq.traceTable(rq.tracer().Follow(m)), section{Facts: []tile{
 		{i18n.T("Message ID"), cell{Text: m.ID(), ID: true}}, {i18n.T("Offset message ID"), cell{Text: m.MsgID, ID: true}},
-		{i18n.T("Topic"), topicLink(m.Topic)}, {i18n.T("Keys"), text(cmp.Or(m.Keys(), "–"))}, {i18n.T("Tag"), text(cmp.Or(m.Tags(), "–"))},
+		{i18n.T("Topic"), topicLink(realTopic(m))}, {i18n.T("Keys"), text(cmp.Or(m.Keys(), "–"))}, {i18n.T("Tag"), text(cmp.Or(m.Tags(), "–"))},
 	}})
 	p.add(rq.contentSections(m)...)
 	consumer := field{Label: i18n.T("Consumer"), Name: "consumer"}

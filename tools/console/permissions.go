@@ -66,6 +66,7 @@ var actions = map[int32]protocol.Actions{
 	protocol.DeleteTopicInBroker:       protocol.Delete,
 	protocol.DeleteTopicInNamesrv:      protocol.Delete,
 	protocol.DeleteSubscriptionGroup:   protocol.Delete,
+	protocol.EndTransaction:            protocol.Pub,
 	protocol.RecallMessage:             protocol.Pub,
 }
 

@@ -34,13 +34,15 @@ const (
 // planners maps the form field "change" to the function that builds its plan. Planners do not modify anything.
 // Each has a case in conformance/console/confirm_test.go.
 var planners = map[string]func(*request) (*plan, error){
-	"resend":  (*request).planResend,
-	"seen":    (*request).planSeen,
-	"offsets": (*request).planOffsets,
-	"hand":    (*request).planConsumeDirectly,
-	"recall":  (*request).planRecall,
-	"send":    (*request).planSend,
-	"writing": (*request).planWritePerm,
+	"resend":   (*request).planResend,
+	"seen":     (*request).planSeen,
+	"offsets":  (*request).planOffsets,
+	"hand":     (*request).planConsumeDirectly,
+	"recall":   (*request).planRecall,
+	"commit":   (*request).planCommit,
+	"rollback": (*request).planRollback,
+	"send":     (*request).planSend,
+	"writing":  (*request).planWritePerm,
 
 	"dismiss":     (*request).planDismiss,
 	"undismiss":   (*request).planUndismiss,

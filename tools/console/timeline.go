@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// timeline.go: the message trace (tools/messagetrack), and the page that traces a message for one consumer group.
+// timeline.go: the message trace (tools/messagetrack), in full or with one line for each message and group.
 
 package console
 
@@ -24,6 +24,9 @@ var (
 	dueMs, delayOfLevel    = messagetrack.SlotMs, diagnostics.DelayOfLevel
 )
 
+// isHeld reports whether a record is a delayed, scheduled or half message in a system topic.
+func isHeld(m *adminclient.Message) bool { return realTopic(m) != m.Topic }
+
 // readersOf returns the topic's consumer groups that the user may read, highest lag first.
 func (rq *request) readersOf(topic string) (readers []*doctor.Reading) {
 	for _, r := range cmp.Or(rq.cluster.Topic(topic), &doctor.Topic{}).Readers {
@@ -42,9 +45,7 @@ func (rq *request) tracer() *messagetrack.Tracer {
 	})
 }
 
-func (rq *request) timeline(m *adminclient.Message) section { return traceTable(rq.tracer().Follow(m)) }
-
-func traceTable(trace messagetrack.Trace) section {
+func (rq *request) traceTable(trace messagetrack.Trace) section {
 	s := section{Title: i18n.T("Message trace"), Columns: []column{textColumn(i18n.T("Time")), textColumn(i18n.T("Source")), textColumn(i18n.T("Event"))}}
 	source := func(group, other string) cell {
 		if group != "" {
@@ -60,7 +61,9 @@ func traceTable(trace messagetrack.Trace) section {
 		s.add(text(i18n.Instant(e.Ms)), source(e.Group, e.Source), what)
 	}
 	for _, o := range trace.Outcomes {
-		s.add(text(i18n.T("now")), source(o.Group, trace.Message.Holder.Name), outcomeCell(o))
+		state := outcomeCell(o)
+		state.More = append(state.More, rq.pendingActions(o.Held)...)
+		s.add(text(i18n.T("now")), source(o.Group, trace.Message.Holder.Name), state)
 	}
 	return s
 }
@@ -76,34 +79,74 @@ func outcomeCell(o messagetrack.Outcome) cell {
 	return c
 }
 
-func (rq *request) trace() (*page, error) {
-	g, err := rq.findGroup(rq.form.Get("group"))
+// traceSummary returns a table with one row for each message and group, oldest first. A row expands to its full trace.
+func (rq *request) traceSummary(p *page, answer messagetrack.Result) section {
+	for _, note := range answer.Notes {
+		p.notice(doctor.Warning, note)
+	}
+	s := section{Title: i18n.T("Messages"), Compact: true, Empty: i18n.T("No message was found."), Columns: []column{
+		textColumn(i18n.T("Message")), textColumn(i18n.T("Stored")), textColumn(i18n.T("Topic")), textColumn(i18n.T("Tag")),
+		textColumn(i18n.T("Group")), textColumn(i18n.T("State")),
+	}}
+	for _, trace := range answer.Traces {
+		m := trace.Message
+		for _, o := range trace.Outcomes {
+			group, details := dash, messageValues(m)
+			if o.Group != "" {
+				group = groupLink(o.Group)
+				details.Set("group", o.Group)
+			}
+			state := cell{Text: o.Line(), Level: o.Level, More: rq.pendingActions(o.Held)}
+			cells := []cell{messageLink(m), text(i18n.Instant(trace.ArrivedMs())), rq.topicCell(m), text(m.Tags()), group, state}
+			s.Rows = append(s.Rows, row{Expand: "trace?" + details.Encode(), Cells: cells})
+		}
+	}
+	return s
+}
+
+// traceDetails is the page that an expanded row of traceSummary shows.
+func (rq *request) traceDetails(group string) (*page, error) {
+	m, err := rq.formMessage()
 	if err != nil {
 		return nil, err
 	}
-	key := strings.TrimSpace(rq.form.Get("key"))
-	p := &page{Nav: "groups", Title: i18n.T("Trace a message"), Lead: i18n.T("What became of a message for the group {1}, and why.", g.Name), Actions: []cell{groupLink(g.Name)}}
+	p := &page{Nav: "messages", Title: i18n.T("Message {1}", m.ID()), Lead: placeOf(m)}
+	p.add(rq.traceTable(rq.tracer().FollowFor(m, group)))
+	p.add(rq.contentSections(m)...)
+	return p, nil
+}
+
+// trace answers for one group, or for all if the form names none. A single message is shown in full.
+func (rq *request) trace() (*page, error) {
+	p := &page{Nav: "messages", Title: i18n.T("Trace a message"), Lead: i18n.T("What became of a message for each group, and why.")}
+	group, key := rq.form.Get("group"), strings.TrimSpace(rq.form.Get("key"))
+	if group != "" {
+		if _, err := rq.findGroup(group); err != nil {
+			return nil, err
+		}
+		p.Nav, p.Lead, p.Actions = "groups", i18n.T("What became of a message for the group {1}, and why.", group), []cell{groupLink(group)}
+	}
+	if rq.form.Has("id") {
+		return rq.traceDetails(group)
+	}
 	p.add(section{Form: &form{
-		Action: "trace", Hidden: values("group", g.Name), Buttons: []button{{Text: i18n.T("Search")}},
+		Action: "trace", Hidden: values("group", group), Buttons: []button{{Text: i18n.T("Search")}},
 		Fields: []field{{Label: i18n.T("ID or key"), Name: "key", Value: key, Required: true}, rq.topicField()},
 	}})
 	if key == "" {
 		return p, nil
 	}
 	rq.failUnknownBrokers()
-	answer := rq.tracer().Find(messagetrack.Query{ID: key, Key: key, Topic: strings.TrimSpace(rq.form.Get("topic")), Group: g.Name})
-	for _, note := range answer.Notes {
-		p.notice(doctor.Warning, note)
-	}
+	answer := rq.tracer().Find(messagetrack.Query{ID: key, Key: key, Topic: strings.TrimSpace(rq.form.Get("topic")), Group: group})
+	s := rq.traceSummary(p, answer)
 	if answer.Missing != nil {
-		s := section{Columns: []column{textColumn(i18n.T("Message trace"))}}
+		s = section{Columns: []column{textColumn(i18n.T("Message trace"))}}
 		s.add(outcomeCell(*answer.Missing))
-		p.add(s)
+	} else if len(answer.Traces) == 1 {
+		m := answer.Traces[0].Message
+		s = rq.traceTable(answer.Traces[0])
+		s.Lead, s.Links = placeOf(m), []cell{messageLink(m)}
 	}
-	for _, trace := range answer.Traces {
-		s := traceTable(trace)
-		s.Lead, s.Links = i18n.List{trace.Topic, positionOf(trace.Message)}, []cell{messageLink(trace.Message)}
-		p.add(s)
-	}
+	p.add(s)
 	return p, nil
 }

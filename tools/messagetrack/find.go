@@ -68,6 +68,7 @@ func (t *Tracer) Find(q Query) (a Result) {
 	for _, o := range origins {
 		a.Traces = append(a.Traces, t.trace(o, q.Group))
 	}
+	a.sort()
 	if a.Notes = notes; len(origins) == 0 {
 		a.Missing = new(t.missing(q, searched, found))
 	}

@@ -59,6 +59,8 @@ type Trace struct {
 	Topic    string               // the topic that the producer sent to
 	Events   []Event              // the send, and then the others by time
 	Outcomes []Outcome            // one for each consumer group, or one without a group
+
+	first *adminclient.Message // its oldest record
 }
 
 // Event is something that happened to a message.
@@ -84,6 +86,9 @@ type Outcome struct {
 	Client    string           // the consumer that owns the message's queue, or the client that caused a discard
 	DueMs     int64            // the time of the next delivery, if it is known
 	Findings  []doctor.Finding // the problems that may hold the message up
+
+	// Held is the latest record of a message in the states Scheduled and Uncommitted. A recall, commit or rollback names it.
+	Held *adminclient.Message
 }
 
 func outcome(state string, level doctor.Level, summary i18n.Phrase, details ...i18n.Phrase) Outcome {

@@ -23,6 +23,15 @@ const (
 	overdueAfter = 5 * time.Second // delivery takes up to a timer slot, and clocks differ
 )
 
+// PendingState returns the state of a half, delayed or scheduled record. pending is false if the message is in its topic by now.
+func (t *Tracer) PendingState(m *adminclient.Message) (o Outcome, pending bool) {
+	from := t.originOf(m)
+	if from.m.Topic == from.topic {
+		return o, false
+	}
+	return t.trace(from, "").Outcomes[0], true
+}
+
 func (t *Tracer) pendingOutcome(h *history) Outcome {
 	held := h.waitingFor(h.topic)
 	last := h.m
@@ -52,7 +61,7 @@ func (t *Tracer) pendingOutcome(h *history) Outcome {
 	case recorded >= 0 && !resumed && b.discards()[recorded].Cause != Recalled: // a recall is recorded even if it comes too late
 		o = discarded(b.discards()[recorded])
 	case last.Topic == message.HalfTopic:
-		o = t.transactionOutcome(last)
+		o = t.transactionOutcome(last, h.attemptedChecks())
 	default:
 		o = t.scheduledOutcome(last, Scheduled, i18n.T("Not delivered yet: it is a delayed or scheduled message"))
 		unsearched = unsearched && o.DueMs <= t.Admin.Clock.Now().UnixMilli()
@@ -65,7 +74,21 @@ func (t *Tracer) pendingOutcome(h *history) Outcome {
 	if o.Uncertain && o.State == RolledBack {
 		o.State, o.Summary = Unknown, i18n.T("Its transaction was committed or rolled back")
 	}
+	if o.State == Scheduled || o.State == Uncommitted {
+		o.Held = last
+	}
 	return o
+}
+
+// attemptedChecks returns how many transaction checks have left a record. Each stores a copy of the half message, but the count
+// in the copies omits the checks that reached no producer.
+func (h *history) attemptedChecks() (checks int64) {
+	for _, m := range h.waitingFor(h.topic) {
+		if counted := property(m, message.PropTransactionChecks); m.Topic == message.HalfTopic && counted != "" {
+			checks = max(checks+1, number(counted))
+		}
+	}
+	return checks
 }
 
 // scheduledOutcome describes a record that waits for its delivery time.
@@ -87,8 +110,8 @@ func (t *Tracer) scheduledOutcome(m *adminclient.Message, state string, summary 
 }
 
 // transactionOutcome describes the latest half record of a message that has no committed copy.
-func (t *Tracer) transactionOutcome(half *adminclient.Message) Outcome {
-	group, checks := property(half, message.PropProducerGroup), number(property(half, message.PropTransactionChecks))
+func (t *Tracer) transactionOutcome(half *adminclient.Message, checks int64) Outcome {
+	group := property(half, message.PropProducerGroup)
 	decided, complete := t.isDecided(half)
 	if decided {
 		return rolledBack(half)

@@ -27,7 +27,12 @@ type origin struct {
 }
 
 // Follow traces a record of any topic for all groups.
-func (t *Tracer) Follow(m *adminclient.Message) Trace { return t.trace(t.originOf(m), "") }
+func (t *Tracer) Follow(m *adminclient.Message) Trace { return t.FollowFor(m, "") }
+
+// FollowFor traces a record of any topic for one group, or for all if group is empty.
+func (t *Tracer) FollowFor(m *adminclient.Message, group string) Trace {
+	return t.trace(t.originOf(m), group)
+}
 
 // ownerOf returns the group whose retry or dead letter a record is, or "".
 func (t *Tracer) ownerOf(m *adminclient.Message) string {
@@ -117,7 +122,10 @@ func (t *Tracer) trace(o origin, group string) Trace {
 	}
 	slices.SortFunc(h.held, byStoreTime)
 	h.reported = t.clientReports(m)
-	trace := Trace{Message: m, Topic: o.topic, Events: t.events(h), Outcomes: make([]Outcome, len(groups))}
+	trace := Trace{Message: m, Topic: o.topic, Events: t.events(h), Outcomes: make([]Outcome, len(groups)), first: m}
+	if held := h.waitingFor(h.topic); len(held) > 0 && byStoreTime(held[0], m) < 0 {
+		trace.first = held[0]
+	}
 	adminclient.Each(groups, func(i int, g *groupTrace) {
 		trace.Outcomes[i] = g.outcome()
 		trace.Outcomes[i].Group = g.name
@@ -177,9 +185,7 @@ func (t *Tracer) events(h *history) []Event {
 		case held.Topic == message.TransCheckMaxTimeTopic:
 			add(held, doctor.Critical, i18n.T("moved to {1}", held.Topic))
 		case held.Topic == message.HalfTopic && property(held, message.PropTransactionChecks) != "":
-			if checked == nil || held.QueueID != message.SlowHalfQueue { // there the count is 0
-				checked = held
-			}
+			checked = held
 		case held.Topic == message.HalfTopic && property(held, message.PropTranPreparedOffset) == "":
 			add(held, doctor.OK, i18n.T("stored as a half message"))
 		case held.Topic != message.HalfTopic && property(held, message.PropTimerRollTimes) == "":
@@ -187,7 +193,10 @@ func (t *Tracer) events(h *history) []Event {
 		}
 	}
 	if checked != nil {
-		add(checked, doctor.OK, i18n.T("transaction check {1}", number(property(checked, message.PropTransactionChecks))))
+		add(checked, doctor.OK, i18n.T("transaction check {1}", h.attemptedChecks()))
+		if checked.QueueID == message.SlowHalfQueue {
+			events[len(events)-1].Note = i18n.T("later checks have a backoff, and leave no record")
+		}
 	}
 	if m.Topic == h.topic {
 		add(m, doctor.OK, i18n.T("stored in {1}, {2}", m.Topic, Position(m)))

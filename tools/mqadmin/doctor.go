@@ -25,7 +25,7 @@ func doctorCommand() *command {
 			{short: "i", long: "msgId", arg: true, group: "dismissal", text: "Say what became of the message with this ID or offset message ID"},
 			{short: "k", long: "msgKey", arg: true, group: "dismissal", text: "Say what became of the messages with this key"},
 			{short: "t", long: "topic", arg: true, text: "With -i or -k: the message's topic, default: all topics"},
-			{long: "details", text: "Also print all notes, what was not checked, and a group's delivery and message balance"},
+			{long: "details", text: "Also print all notes, what was not checked, and a group's delivery and message balance; with -k, the evidence"},
 			{long: "bundle", text: "Also write a support bundle: logs, metrics and configuration without secrets"},
 			{short: "f", long: "file", arg: true, text: "The bundle's file, default: rocketd-doctor-TIME.tar.gz"},
 			{long: "thresholds", arg: true, text: "Override thresholds, eg: lagAge=30m,job=1h"},

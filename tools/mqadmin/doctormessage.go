@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"text/tabwriter"
 
 	"rocketd/protocol/message"
 	"rocketd/tools/adminclient"
@@ -102,11 +103,15 @@ func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) err
 	tracer := messagetrack.New(messagetrack.Deps{Admin: a, Cluster: cluster, Failed: failed, Decompress: (*adminclient.Message).Unpack})
 	answer := tracer.Find(q)
 	addDeadLetters(tracer, q, answer)
-	s.addReviews(cluster, q, answer)
 	text := s.language().Text
 	result := messageDiagnosis{Messages: []tracedMessage{}, Notes: []string{}, Incomplete: failures != nil}
-	for _, trace := range answer.Traces {
-		result.Messages = append(result.Messages, s.printTrace(trace, text))
+	if q.Key != "" && answer.Missing == nil && s.json == nil && !o.has("details") {
+		s.printSummary(answer, text)
+	} else {
+		s.addReviews(cluster, q, answer)
+		for _, trace := range answer.Traces {
+			result.Messages = append(result.Messages, s.printTrace(trace, text))
+		}
 	}
 	if answer.Missing != nil {
 		result.NotFound, s.failed = new(s.printOutcome(*answer.Missing, text)), true
@@ -194,6 +199,32 @@ func (s *session) language() i18n.Language {
 		return i18n.Chinese
 	}
 	return i18n.English
+}
+
+// printSummary prints one line for each message and group, and then one for each problem that may hold a message up.
+func (s *session) printSummary(answer messagetrack.Result, text func(any) string) {
+	var lines strings.Builder
+	table := tabwriter.NewWriter(&lines, 0, 0, 2, ' ', 0)
+	for _, trace := range answer.Traces {
+		m := trace.Message
+		for _, o := range trace.Outcomes {
+			state := text(o.Line())
+			if o.Group != "" {
+				state = text(o.Group) + ": " + state
+			}
+			cells := []string{text(i18n.Instant(trace.ArrivedMs())), text(m.ID()), text(trace.Topic), text(cmp.Or(m.Tags(), "-")), state}
+			_, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) // writes to a strings.Builder cannot fail
+		}
+	}
+	_ = table.Flush()
+	for line := range strings.Lines(lines.String()) {
+		s.printf("%s\n", strings.TrimSuffix(line, "\n"))
+	}
+	s.printf("\n")
+	for _, f := range answer.Findings() {
+		s.printf("%s  %s: %s\n", strings.ToUpper(text(f.Level.Label())), text(f.Subject), text(f.What))
+	}
+	s.printf("%s\n", text(i18n.T("For events, evidence and advice, add --details, or name one message with -i.")))
 }
 
 func (s *session) printTrace(trace messagetrack.Trace, text func(any) string) tracedMessage {

@@ -95,6 +95,14 @@ function addControls() {
   main.querySelector("th.pick")?.append(all);
 }
 
+// An export uses the filter that the form shows, also before it is submitted.
+function updateExportLinks() {
+  const filter = main.querySelector("form:not([method])");
+  for (const link of filter ? main.querySelectorAll('a[href*=".csv?"], a[href*=".jsonl?"]') : []) {
+    link.search = new URLSearchParams(new FormData(filter));
+  }
+}
+
 // A refresh would discard the focus, selection or input of the user.
 function inUse() {
   const focused = document.activeElement !== main && main.contains(document.activeElement);
@@ -138,6 +146,8 @@ addEventListener("keydown", (event) => {
   keys[event.key]();
 });
 main.addEventListener("input", () => (edited = true));
+main.addEventListener("input", updateExportLinks);
+addEventListener("pageshow", updateExportLinks); // the browser restores the input of a page that the user returns to
 addControls();
 // On a phone the navigation scrolls sideways.
 const current = document.querySelector("nav [aria-current]");
