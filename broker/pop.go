@@ -91,7 +91,10 @@ func (b *Broker) newPops(cfg *Config) *pop.Service {
 			return messageFilter{tags: f.Tags, record: f.Record, wakes: f.Wakes}.arrival(b.store)
 		},
 
-		Positions: b.positions, ReadLimit: b.ordering.ReadLimit, EnsureTopic: b.ensureTopic,
+		Positions: b.positions, ReadLimit: b.ordering.ReadLimit, SpansBrokers: b.ordering.SpansBrokers, EnsureTopic: b.ensureTopic,
+		Rewound: func(group, topic string, queueID int32, offset int64) {
+			b.subscriptions.Rewind(group, topic, queueID, offset)
+		},
 		Schedule: func(m *message.Message, deliverMs string) error {
 			return b.scheduleByTimer(m, &timerProps{deliverMs: deliverMs})
 		},

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"rocketd/protocol"
+	"rocketd/internal/model/hold"
 )
 
 // maxOverlap limits the concurrent Broker requests of one call or client.
@@ -71,4 +71,4 @@ func forDeliveries(messages []delivery, do func(m *delivery)) {
 	forPopped(len(messages), func(i int) bool { return messages[i].receipt.isOrdered() }, func(i int) { do(&messages[i]) })
 }
 
-func (r *receipt) isOrdered() bool { return r.ReviveQueue == protocol.OrderedReviveQueue }
+func (r *receipt) isOrdered() bool { return hold.IsOrdered(r.ReviveQueue) }

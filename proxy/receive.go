@@ -254,7 +254,7 @@ func (r *receiveCall) popFromBroker(
 	ctx context.Context, req *v2.ReceiveMessageRequest, group *protocol.GroupConfig, invisibleMs int64, poll time.Duration,
 ) (*protocol.Command, error) {
 	return longPoll(ctx, r, protocol.PopMessage, &protocol.PopHeader{
-		ConsumerGroup: r.group, Topic: r.topic, QueueID: protocol.PopAnyQueue, MaxMsgNums: min(req.GetBatchSize(), maxPop),
+		ConsumerGroup: r.group, Topic: r.topic, QueueID: protocol.PopAnyQueue, MaxMsgNums: r.pacedBatchSize(ctx, req.GetBatchSize(), group.ConsumeMessageOrderly),
 		InvisibleMs: invisibleMs, PollMs: poll.Milliseconds(), InitMode: protocol.PopInitMax,
 		ExpressionType: r.sub.ExpressionType, Expression: r.sub.SubString, Order: &group.ConsumeMessageOrderly, AttemptID: req.GetAttemptId(),
 		// A push consumer processes each response sequentially, so a response must not mix queues. The queue in the
@@ -397,7 +397,10 @@ func (r *receiveCall) decodePop(resp *protocol.Command) ([]delivery, error) {
 				d.receipt.PopReceipt = stored
 			}
 		}
-		if before := counts["0 qo"+strconv.Itoa(int(d.QueueID))+"%"+strconv.FormatInt(d.QueueOffset, 10)]; before > 0 {
+		before := counts[d.receipt.Retry+" qo"+strconv.Itoa(int(d.QueueID))+"%"+strconv.FormatInt(d.QueueOffset, 10)]
+		if d.receipt.Retry != protocol.PopFromTopic { // an ordered pop does not store a retry again
+			d.ReconsumeTimes += int32(before)
+		} else if before > 0 {
 			d.ReconsumeTimes = int32(before)
 		}
 		found = append(found, d)

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"rocketd/internal/model/failure"
+	"rocketd/internal/model/hold"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -35,7 +36,7 @@ func (s *Service) Ack(_ context.Context, c *remoting.Call, h *protocol.AckHeader
 	if err != nil {
 		return nil, err
 	}
-	if receipt.ReviveQueue == protocol.OrderedReviveQueue {
+	if hold.IsOrdered(receipt.ReviveQueue) {
 		q := Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
 		return nil, s.confirm(s.ackOrdered(c, q, h.Offset, receipt.PopTimeMs))
 	}
@@ -67,7 +68,7 @@ func (s *Service) confirm(applied bool, err error) error {
 // offset may exceed the queue's last offset.
 func (s *Service) checkReceipt(c *remoting.Call, name string, queueID int32, offset, slack int64, extraInfo string) (r protocol.PopReceipt, err error) {
 	r, malformed := protocol.ParsePopReceipt(extraInfo)
-	if err := s.checkAcksAccepted(r.ReviveQueue == protocol.OrderedReviveQueue); err != nil {
+	if err := s.checkAcksAccepted(hold.IsOrdered(r.ReviveQueue)); err != nil {
 		return r, err
 	}
 	if err := s.checkQueue(c, name, queueID); err != nil {
@@ -94,7 +95,7 @@ func (s *Service) ackRange(topic string, queueID int32) (first, end int64) {
 }
 
 func (s *Service) checkReviveQueue(id int32) error {
-	if (id < 0 || id >= s.ReviveQueues) && id != protocol.OrderedReviveQueue {
+	if (id < 0 || id >= s.ReviveQueues) && !hold.IsOrdered(id) {
 		return protocol.Errorf(protocol.MessageIllegal, "reviveQid[%d] is illegal", id)
 	}
 	return nil
@@ -114,7 +115,7 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 	}
 	ordered := 0
 	for i := range body.Acks {
-		if body.Acks[i].ReviveQueue == protocol.OrderedReviveQueue {
+		if hold.IsOrdered(body.Acks[i].ReviveQueue) {
 			ordered++
 		}
 	}
@@ -132,7 +133,7 @@ func (s *Service) AckBatch(_ context.Context, c *remoting.Call, _ *protocol.RPC)
 		}
 		ack, complete := s.ackFromBatch(entry)
 		allApplied = allApplied && complete
-		if entry.ReviveQueue == protocol.OrderedReviveQueue {
+		if hold.IsOrdered(entry.ReviveQueue) {
 			for _, offset := range ack.Offsets {
 				applied, err := s.ackOrdered(c, Queue{Topic: ack.Topic, Group: ack.Group, QueueID: ack.QueueID}, offset, entry.PopTimeMs)
 				if err != nil {
@@ -200,8 +201,8 @@ func (s *Service) ChangeInvisibleTime(_ context.Context, c *remoting.Call, h *pr
 		return none, err
 	}
 	c.SetStatus(protocol.Success, rpc.UnsetRemark)
-	if receipt.ReviveQueue == protocol.OrderedReviveQueue {
-		result, applied := s.changeOrderedInvisibleTime(h, receipt.PopTimeMs)
+	if hold.IsOrdered(receipt.ReviveQueue) {
+		result, applied := s.changeOrderedInvisibleTime(h, receipt)
 		return result, s.confirm(applied, nil)
 	}
 	sameMessage := &s.changing[uint64(h.Offset+int64(h.QueueID))%uint64(len(s.changing))]

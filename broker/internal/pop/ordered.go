@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // ordered.go: ordered (FIFO) pops (updateSubGroup -o true). A queue delivers its next messages only when the previous
-// ones are acknowledged or visible again; pop.Orders tracks them. Ordered pops use no checkpoints and no retry topic.
+// ones are acknowledged or visible again; pop.Orders tracks them. readkeys.go does the same for each message group.
+// Ordered pops write no checkpoints and nothing to the retry topic, but read it in order like another queue.
 // Java: PopMessageProcessor, AckMessageProcessor.ackOrderly,
 // ChangeInvisibleTimeProcessor.processChangeInvisibleTimeForOrder.
 
@@ -33,17 +34,38 @@ func (t *request) retriedQueue(topic string, queues int32) int32 {
 	return -1
 }
 
-// recordOrdered records an ordered delivery and adds the previous delivery counts to orderCountInfo.
+// retryTopicFirst says where a repeated attempt finds its messages. known is false for any other pop.
+func (t *request) retryTopicFirst(topic *protocol.TopicConfig) (first, known bool) {
+	for _, name := range t.retryTopics {
+		if retry, ok := t.s.Topics.Get(name); ok {
+			if t.retriedQueue(name, queueCount(retry.ReadQueueNums)) >= 0 {
+				return true, true
+			}
+			known = known || t.retriedQueue(topic.TopicName, queueCount(topic.ReadQueueNums)) >= 0
+		}
+	}
+	return false, known
+}
+
+func (t *request) orderedPop(offsets []int64) OrderedPop {
+	return OrderedPop{AttemptID: t.h.AttemptID, TimeMs: t.popTimeMs, InvisibleMs: t.h.InvisibleMs, Offsets: offsets}
+}
+
+// recordOrdered records an ordered delivery that locks the queue.
 func (t *request) recordOrdered(ck *Checkpoint) {
 	q := Queue{Topic: ck.Topic, Group: ck.Group, QueueID: ck.QueueID}
 	offsets := make([]int64, len(ck.Diffs))
 	for i, diff := range ck.Diffs {
 		offsets[i] = ck.StartOffset + int64(diff)
 	}
-	before := t.s.orders.Record(q, OrderedPop{AttemptID: t.h.AttemptID, TimeMs: t.popTimeMs, InvisibleMs: t.h.InvisibleMs, Offsets: offsets})
+	t.appendCounts(q, offsets, t.s.orders.Record(q, t.orderedPop(offsets)))
+}
+
+// appendCounts adds the numbers of previous deliveries to orderCountInfo.
+func (t *request) appendCounts(q Queue, offsets []int64, before []int32) {
 	for i, n := range before {
 		if n > 0 {
-			t.s.Accounting.Unacknowledged(q.Group, q.Topic, true)
+			t.s.Accounting.Unacknowledged(q.Group, t.h.Topic, true)
 			t.counts = fmt.Appendf(appendTopic(t.counts, q), "qo%d%%%d %d", q.QueueID, offsets[i], n)
 		}
 	}
@@ -71,10 +93,12 @@ func (s *Service) commitOrdered(c *remoting.Call, q Queue, offset, popTimeMs int
 			q.Topic, q.Group, q.QueueID, committed, offset, c.RemoteAddr())
 	}
 	if err != nil {
-		s.Accounting.AckedLate(q.Group, q.Topic, popTimeMs)
+		if errors.Is(err, ErrOtherPop) {
+			s.Accounting.AckedLate(q.Group, OriginalTopic(q.Topic, q.Group), popTimeMs)
+		}
 		return false, nil
 	}
-	if !s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, next) {
+	if next >= committed && !s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, next) {
 		s.Offsets.Commit(q.Group, q.Topic, q.QueueID, next)
 	}
 	return true, nil
@@ -82,7 +106,7 @@ func (s *Service) commitOrdered(c *remoting.Call, q Queue, offset, popTimeMs int
 
 // changeOrderedInvisibleTime sets when a message of an ordered pop is visible again. Deviation: LEDGER
 // pop-ordered-suspend.
-func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, popTimeMs int64) (_ *protocol.ChangeInvisibleResult, applied bool) {
+func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, r protocol.PopReceipt) (_ *protocol.ChangeInvisibleResult, applied bool) {
 	q := Queue{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID}
 	if committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID); h.Offset < committed {
 		return &protocol.ChangeInvisibleResult{}, false
@@ -92,15 +116,17 @@ func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, 
 	if h.Suspend {
 		change = s.orders.Suspend
 	}
-	applied = change(q, h.Offset, popTimeMs, visibleMs) == nil
+	applied = change(q, h.Offset, r.PopTimeMs, visibleMs) == nil
 	if applied {
 		s.wakeIfFree(q)
 	}
-	return &protocol.ChangeInvisibleResult{PopTimeMs: popTimeMs, InvisibleMs: visibleMs - popTimeMs, ReviveQueue: protocol.OrderedReviveQueue}, applied
+	return &protocol.ChangeInvisibleResult{PopTimeMs: r.PopTimeMs, InvisibleMs: visibleMs - r.PopTimeMs, ReviveQueue: r.ReviveQueue}, applied
 }
 
 func (s *Service) wakeIfFree(q Queue) {
-	if !s.orders.Blocked(q, "") {
+	committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
+	next, blocked := s.orders.position(q, committed, "")
+	if _, end, _ := s.store.QueueRange(q.Topic, q.QueueID); !blocked && next < end {
 		s.wakePop(q)
 	}
 }

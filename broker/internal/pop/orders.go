@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // orders.go: the outstanding messages of ordered (FIFO) pops. A group gets the next messages of a queue only when each
-// of the previous ones is acknowledged or visible again. Java: QueueLevelConsumerManager.
+// of the previous ones is acknowledged or visible again; window.go applies that to each key instead. Java: QueueLevelConsumerManager.
 // Deviation: an ack for an unknown pop commits nothing (LEDGER.md, pop-ordered-acks).
 
 package pop
@@ -27,6 +27,8 @@ var (
 	ErrOtherPop = errors.New("the receipt is not that of the last pop")
 	// ErrNotPopped means that the message does not belong to the pop. Java rejects the ack.
 	ErrNotPopped = errors.New("the pop did not deliver this message")
+	// errNotOutstanding means that a window has no delivery of the message, usually because it is acknowledged.
+	errNotOutstanding = errors.New("the message is not outstanding")
 )
 
 // OrderedPop describes the messages that one ordered pop delivered from one queue.
@@ -42,17 +44,22 @@ type OrderedPop struct {
 type Orders struct {
 	*jsontable.Kept
 	kick notify.Signal // wakes Run when a queue will be unblocked earlier
+	// outdated reports whether a pending reset forbids the commit of an offset. It may be nil.
+	outdated func(q Queue, offset int64) bool
 
 	mu         sync.Mutex
 	queues     map[Queue]*batch
-	blocked    freeHeap // the batches that still have invisible messages
-	nextWakeMs int64    // when the loop that unblocks queues (Run) wakes next
+	windows    map[Queue]*window // no queue is in both maps
+	freed      []Queue           // what Freed has yet to report
+	blocked    freeHeap          // the batches that still have invisible messages
+	nextWakeMs int64             // when the loop that unblocks queues (Run) wakes next
 	unknown    map[string]fastjson.Raw
 }
 
-// batch is the last ordered pop of a queue.
+// batch is the last ordered pop of a queue, or of one key in it.
 type batch struct {
 	queue       Queue
+	key         *key // nil if the pop has locked the queue
 	attemptID   string
 	popMs       int64
 	invisibleMs int64
@@ -74,7 +81,7 @@ type heldMessage struct {
 
 // NewOrders returns an empty table that is persisted in f.
 func NewOrders(f *jsontable.File) *Orders {
-	o := &Orders{kick: notify.NewSignal(), queues: map[Queue]*batch{}}
+	o := &Orders{kick: notify.NewSignal(), queues: map[Queue]*batch{}, windows: map[Queue]*window{}}
 	o.Kept = jsontable.Keep(f, o.read, o.Print)
 	return o
 }
@@ -90,16 +97,17 @@ func (o *Orders) nowMs() int64 { return o.Clock.Now().UnixMilli() }
 // Blocked reports whether a pop must wait for the outstanding messages of a queue. A retry of the pop that delivered
 // them is not blocked. A pop must check again after parking, because the queue may have been unblocked meanwhile.
 func (o *Orders) Blocked(q Queue, attemptID string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	b := o.queues[q]
-	return b != nil && !b.is(attemptID) && o.nowMs() < b.unblockMs
+	_, blocked := o.position(q, -1, attemptID)
+	return blocked
 }
 
-// Repeated reports whether attemptID is that of the queue's last pop.
+// Repeated reports whether attemptID is that of the last pop of the queue, or of one of its keys.
 func (o *Orders) Repeated(q Queue, attemptID string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if w := o.windows[q]; w != nil {
+		return w.attempts[attemptID] != nil
+	}
 	b := o.queues[q]
 	return b != nil && b.is(attemptID)
 }
@@ -123,17 +131,26 @@ func (o *Orders) Record(q Queue, p OrderedPop) (before []int32) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	next := &batch{queue: q, attemptID: p.AttemptID, popMs: p.TimeMs, invisibleMs: max(p.InvisibleMs, 0), recordedMs: o.nowMs(), heapIndex: -1}
 	if last := o.queues[q]; last != nil {
 		last.countDeliveries(p, before)
 		o.unblock(last)
 	}
-	for i, offset := range p.Offsets {
-		next.messages = append(next.messages, heldMessage{offset: offset, visibleMs: next.popMs + next.invisibleMs, priorDeliveries: before[i]})
+	if w := o.windows[q]; w != nil { // from a snapshot that was applied during the pop
+		o.dropWindow(w)
 	}
+	next := o.newBatch(q, p, before)
 	o.queues[q] = next
 	o.changed(next)
 	return before
+}
+
+func (o *Orders) newBatch(q Queue, p OrderedPop, before []int32) *batch {
+	b := &batch{queue: q, attemptID: p.AttemptID, popMs: p.TimeMs, invisibleMs: max(p.InvisibleMs, 0), recordedMs: o.nowMs(), heapIndex: -1}
+	b.messages = make([]heldMessage, len(p.Offsets))
+	for i, offset := range p.Offsets {
+		b.messages[i] = heldMessage{offset: offset, visibleMs: b.popMs + b.invisibleMs, priorDeliveries: before[i]}
+	}
+	return b
 }
 
 // countDeliveries sets before[i] to how often the i-th message of the new pop p was already delivered, according to the
@@ -159,7 +176,12 @@ func (o *Orders) Ack(q Queue, offset, popMs int64) (next int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	m.acked = true
+	if m.acked = true; b.key != nil {
+		w := b.key.window
+		w.acks.add(o.nowMs())
+		o.remove(b.key, 0, 0)
+		return o.dropIfEmpty(w), nil
+	}
 	o.changed(b)
 	if i := b.done(); i < len(b.messages) {
 		return b.messages[i].offset, nil
@@ -191,6 +213,13 @@ func (o *Orders) hide(q Queue, offset, popMs, untilMs int64, suspend bool) error
 
 func (o *Orders) find(q Queue, offset, popMs int64) (*batch, *heldMessage, error) {
 	b := o.queues[q]
+	if w := o.windows[q]; w != nil {
+		k := w.delivered[offset]
+		if k == nil {
+			return nil, nil, errNotOutstanding
+		}
+		b = k.last
+	}
 	if b == nil || b.popMs != popMs {
 		return nil, nil, ErrOtherPop
 	}
@@ -202,10 +231,13 @@ func (o *Orders) find(q Queue, offset, popMs int64) (*batch, *heldMessage, error
 }
 
 // HeldEnd returns the offset after the last message of a queue that is neither acknowledged nor visible again, or 0 if
-// there is none.
+// there is none. For a window with such a message it is the end of all delivered ones.
 func (o *Orders) HeldEnd(q Queue) int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if w := o.windows[q]; w != nil && w.hasInvisible() {
+		return w.deliveredEnd
+	}
 	if b := o.queues[q]; b != nil {
 		for _, m := range slices.Backward(b.messages) {
 			if !m.acked && m.visibleMs > o.nowMs() {
@@ -221,19 +253,26 @@ func (o *Orders) HeldEnd(q Queue) int64 {
 func (o *Orders) FirstUnacked(q Queue) (offset, unblockMs int64, deliveries int32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if b := o.queues[q]; b != nil && b.done() < len(b.messages) {
+	b := o.queues[q]
+	if w := o.windows[q]; w != nil && w.size > 0 {
+		b = w.oldest[0].last
+	}
+	if b != nil && b.done() < len(b.messages) {
 		m := b.messages[b.done()]
 		return m.offset, b.unblockMs, m.priorDeliveries + 1
 	}
 	return 0, 0, 0
 }
 
-// Forget drops the last pop of a queue, for example after an offset reset.
+// Forget drops the last pop or the window of a queue, for example after an offset reset.
 func (o *Orders) Forget(q Queue) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if b := o.queues[q]; b != nil {
 		o.drop(b)
+	}
+	if w := o.windows[q]; w != nil {
+		o.dropWindow(w)
 	}
 }
 
@@ -249,7 +288,7 @@ func (o *Orders) ForgetIf(gone func(Queue) bool) {
 func (o *Orders) known() []Queue {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.Collect(maps.Keys(o.queues))
+	return slices.AppendSeq(slices.Collect(maps.Keys(o.queues)), maps.Keys(o.windows))
 }
 
 func (o *Orders) drop(b *batch) {
@@ -271,6 +310,16 @@ func (o *Orders) Reconcile(bounds func(Queue) (committed, end int64)) {
 func (o *Orders) trim(q Queue, start, end int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if w := o.windows[q]; w != nil {
+		if o.cutBefore(w, start); end < w.next {
+			o.rewind(w, end)
+		}
+		if end < w.deliveredEnd {
+			w.deliveredEnd, w.storedMs = end, 0
+			o.Changed()
+		}
+		o.dropIfEmpty(w)
+	}
 	b := o.queues[q]
 	if b == nil {
 		return

@@ -99,38 +99,65 @@ func (o *Orders) read(text []byte) error {
 	if err := errors.Join(fastjson.Unmarshal(text, &file), fastjson.Unmarshal(text, &unknown)); err != nil {
 		return err
 	}
-	queues := map[Queue]*batch{}
+	var all entries
 	for name, text := range file.Table {
-		if err := readQueues(name, text, queues); err != nil {
+		if err := all.read(name, text); err != nil {
 			o.Log.Warn().Err(err).Str("file", o.Path).Str("queues", name).Msg("dropped an unreadable entry from the saved state of ordered pop consumption; unacknowledged messages of these queues will be redelivered")
 		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.queues, o.unknown, o.blocked = queues, unknown, nil
-	for _, b := range queues {
-		o.schedule(b)
-	}
+	o.unknown = unknown
+	o.replace(all, 0)
 	return nil
 }
 
-func readQueues(name string, text fastjson.Raw, into map[Queue]*batch) error {
+// entries are the contents of a file or a snapshot.
+type entries struct {
+	batches []*batch
+	windows []*window
+}
+
+// replace replaces the table, and adds shiftMs to its times. o.mu must be held.
+func (o *Orders) replace(all entries, shiftMs int64) {
+	for len(o.blocked) > 0 {
+		o.blocked.Remove(len(o.blocked) - 1)
+	}
+	o.queues, o.windows, o.freed = map[Queue]*batch{}, map[Queue]*window{}, nil
+	for _, b := range all.batches {
+		o.queues[b.queue] = b
+		b.shift(shiftMs)
+		o.schedule(b)
+	}
+	for _, w := range all.windows {
+		o.adopt(w, shiftMs)
+	}
+}
+
+func (e *entries) read(name string, text fastjson.Raw) error {
 	var texts map[int32]fastjson.Raw
 	err := fastjson.Unmarshal(text, &texts)
 	topic, group, _ := strings.Cut(name, "@")
 	for queueID, text := range texts {
 		q := Queue{Topic: topic, Group: group, QueueID: queueID}
 		b, wrong := readBatch(q, text)
-		if wrong != nil {
-			err = errors.Join(err, wrong)
-			continue
+		var w *window
+		if wrong == nil {
+			w, wrong = readWindow(b)
 		}
-		into[q] = b
+		switch {
+		case wrong != nil:
+			err = errors.Join(err, wrong)
+		case w != nil:
+			e.windows = append(e.windows, w)
+		default:
+			e.batches = append(e.batches, b)
+		}
 	}
 	return err
 }
 
-// Save drops entries older than 24 hours and writes the table if it has changed.
+// Save drops the pops of queues that are older than 24 hours, and writes the table if it has changed. Windows do not expire.
 func (o *Orders) Save() error {
 	oldMs := o.nowMs() - ordersRetention.Milliseconds()
 	o.mu.Lock()
@@ -147,7 +174,7 @@ func (o *Orders) Save() error {
 func (o *Orders) Print(w *bufio.Writer) error {
 	names := map[string]map[int32]any{}
 	for _, q := range o.known() {
-		content, err := o.content(q)
+		content, err := o.content(q, true)
 		if err != nil {
 			return err
 		}
@@ -171,9 +198,15 @@ func (o *Orders) Print(w *bufio.Writer) error {
 }
 
 // content returns the JSON value of one queue. It locks per queue, so that Print does not block pops for long.
-func (o *Orders) content(q Queue) (any, error) {
+func (o *Orders) content(q Queue, final bool) (any, error) {
+	if o.isReset(q) {
+		return nil, nil
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if w := o.windows[q]; w != nil {
+		return w.content(o.nowMs(), final)
+	}
 	if b := o.queues[q]; b != nil {
 		return b.content()
 	}

@@ -24,7 +24,11 @@ func (o *Orders) schedule(b *batch) {
 		}
 	}
 	o.unblock(b)
-	if b.unblockMs <= o.nowMs() {
+	free := b.unblockMs <= o.nowMs()
+	if b.key != nil {
+		b.key.setReady(free)
+	}
+	if free {
 		return
 	}
 	o.blocked.Push(b)
@@ -39,15 +43,23 @@ func (o *Orders) unblock(b *batch) {
 	}
 }
 
+// expire unblocks the queues and keys whose messages have become visible. o.mu must be held.
+func (o *Orders) expire() {
+	for now := o.nowMs(); len(o.blocked) > 0 && o.blocked[0].unblockMs <= now; {
+		b := o.blocked.Pop()
+		if o.freed = append(o.freed, b.queue); b.key != nil {
+			b.key.setReady(true)
+		}
+	}
+}
+
 // Freed returns the queues whose messages have become visible since the last call, and the time at which the next will.
 // It omits queues that Ack or Hide unblocked.
 func (o *Orders) Freed() (free []Queue, nextMs int64) {
-	now := o.nowMs()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for len(o.blocked) > 0 && o.blocked[0].unblockMs <= now {
-		free = append(free, o.blocked.Pop().queue)
-	}
+	o.expire()
+	free, o.freed = o.freed, nil
 	o.nextWakeMs = math.MaxInt64
 	if len(o.blocked) > 0 {
 		o.nextWakeMs = o.blocked[0].unblockMs

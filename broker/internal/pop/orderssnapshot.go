@@ -5,6 +5,7 @@
 package pop
 
 import (
+	"maps"
 	"slices"
 
 	"rocketd/compat/fastjson"
@@ -19,12 +20,22 @@ func (o *Orders) FinalSnapshot() ([]byte, error) { return o.snapshot(true) }
 
 func (o *Orders) snapshot(final bool) ([]byte, error) {
 	names := map[string]map[int32]any{}
-	for _, b := range o.unacknowledged(final) {
+	copies, windows := o.unacknowledged(final)
+	for _, b := range copies {
 		content, err := b.content()
 		if err != nil {
 			return nil, err
 		}
 		addContent(names, b.queue, content)
+	}
+	for _, q := range windows {
+		content, err := o.content(q, final)
+		if err != nil {
+			return nil, err
+		}
+		if content != nil {
+			addContent(names, q, content)
+		}
 	}
 	if len(names) == 0 {
 		return nil, nil
@@ -32,24 +43,35 @@ func (o *Orders) snapshot(final bool) ([]byte, error) {
 	return fastjson.Marshal(names)
 }
 
-func (o *Orders) unacknowledged(final bool) (copies []batch) {
+func (o *Orders) unacknowledged(final bool) (copies []batch, windows []Queue) {
 	nowMs := o.nowMs()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, b := range o.queues {
-		if b.done() == len(b.messages) {
-			continue
+		if b.done() < len(b.messages) {
+			copies = append(copies, b.copyAt(nowMs, final))
 		}
-		c := *b
-		c.messages = slices.Clone(b.messages)
-		for i, m := range c.messages {
-			if !final {
-				c.messages[i].visibleMs = hold.UntilMs(nowMs, b.recordedMs, m.visibleMs)
-			}
-		}
-		copies = append(copies, c)
 	}
-	return copies
+	return copies, slices.Collect(maps.Keys(o.windows))
+}
+
+// copyAt returns b as a snapshot has it.
+func (b *batch) copyAt(nowMs int64, final bool) batch {
+	c := *b
+	c.messages = slices.Clone(b.messages)
+	for i, m := range c.messages {
+		if !final {
+			c.messages[i].visibleMs = hold.UntilMs(nowMs, b.recordedMs, m.visibleMs)
+		}
+	}
+	return c
+}
+
+func (b *batch) shift(ms int64) {
+	b.recordedMs += ms
+	for i := range b.messages {
+		b.messages[i].visibleMs += ms
+	}
 }
 
 // Apply replaces the table with a Snapshot, and adds shiftMs to its times. Pop times stay, because receipts contain them.
@@ -58,24 +80,17 @@ func (o *Orders) Apply(snapshot []byte, shiftMs int64) error {
 	if err := fastjson.Unmarshal(snapshot, &names); err != nil {
 		return err
 	}
-	queues := map[Queue]*batch{}
+	var all entries
 	for name, text := range names {
-		if err := readQueues(name, text, queues); err != nil {
+		if err := all.read(name, text); err != nil {
 			return err
 		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, b := range o.queues {
-		o.drop(b)
+	if len(o.queues)+len(o.windows)+len(names) > 0 {
+		o.Changed()
 	}
-	o.queues = queues
-	for _, b := range queues {
-		b.recordedMs += shiftMs
-		for i := range b.messages {
-			b.messages[i].visibleMs += shiftMs
-		}
-		o.changed(b)
-	}
+	o.replace(all, shiftMs)
 	return nil
 }

@@ -53,6 +53,7 @@ type request struct {
 	damaged []damagedQueue
 
 	ordered bool
+	byKey   bool   // the ordered pop locks keys where messages have them
 	counts  []byte // the response header orderCountInfo
 }
 
@@ -68,9 +69,9 @@ func (s *Service) newRequest(h *protocol.PopHeader, match Filter) *request {
 	t := &request{s: s, cfg: cfg, h: h, filter: match, popTimeMs: s.nowMs(), left: int(h.MaxMsgNums)}
 	if t.ordered = h.Order != nil && *h.Order; t.ordered {
 		t.reviveQueue = protocol.OrderedReviveQueue
-		return t // ordered messages are redelivered from their own queue
+	} else {
+		t.reviveQueue = int32(s.nextReviveQueue.Add(1) % uint32(max(s.ReviveQueues, 1)))
 	}
-	t.reviveQueue = int32(s.nextReviveQueue.Add(1) % uint32(max(s.ReviveQueues, 1)))
 	if cfg.EnableRetryTopicV2 {
 		t.retryTopics = append(t.retryTopics, message.PopRetryTopicV2(h.Topic, h.ConsumerGroup))
 	}
@@ -87,6 +88,12 @@ func (t *request) readAll(topic *protocol.TopicConfig) {
 		probability = t.cfg.PopFromRetryProbabilityForPriority
 	}
 	retryFirst := t.s.Random(100) < probability
+	if t.ordered {
+		t.byKey = t.s.locksKeys(t.h.ConsumerGroup, topic)
+		if first, known := t.retryTopicFirst(topic); known {
+			retryFirst = first
+		}
+	}
 	if retryFirst {
 		t.readRetryTopic()
 	}
@@ -188,8 +195,13 @@ func (t *request) readQueue(topic string, queueID int32) {
 		t.err = err
 		return
 	}
-	offset := t.offset(q)
-	if at.busy = t.blocked(q, t.h.AttemptID); at.busy {
+	committed := t.offset(q)
+	var w *window
+	if t.ordered && !t.peek {
+		w = t.window(q, committed)
+	}
+	var offset int64
+	if offset, at.busy = t.position(q, committed, t.h.AttemptID); at.busy {
 		if !t.ordered {
 			t.rest += max(end-offset, 0)
 		}
@@ -199,14 +211,25 @@ func (t *request) readQueue(topic string, queueID int32) {
 		t.rest += max(end-offset, 0)
 		return
 	}
-	batch, from, err := t.read(q, offset)
-	if err != nil {
-		t.failRead(q, err)
+	if w != nil {
+		at.busy = t.readKeys(w, committed, end)
 		return
 	}
+	switch batch, from, err := t.readKeyless(q, offset); {
+	case err != nil:
+		t.failRead(q, err)
+	case batch == nil:
+		at.busy = t.readKeys(t.s.orders.open(q, offset, t.view()), committed, end)
+	default:
+		at.busy = t.take(q, offset, from, batch)
+	}
+}
+
+// take delivers the result of a read at the group's offset, and commits what needs no ack. It reports whether the pop has met its
+// ReadLimit, which may rise before the pop is parked.
+func (t *request) take(q Queue, offset, from int64, batch *store.Batch) (fenced bool) {
 	if batch.Count == 0 {
-		// The pop has met its ReadLimit, which may rise before the pop is parked.
-		at.busy = batch.Status == store.OffsetOverflowOne && from < batch.MaxOffset && t.ordered && !t.isHeldAt(q)
+		fenced = batch.Status == store.OffsetOverflowOne && from < batch.MaxOffset && t.ordered && !t.isHeldAt(q)
 		defer batch.Release()
 	}
 	t.more = t.more || (batch.Count == 0 && batch.NextOffset > from && batch.NextOffset < batch.MaxOffset && !t.isHeldAt(q))
@@ -215,7 +238,7 @@ func (t *request) readQueue(topic string, queueID int32) {
 		if t.left -= batch.Count; batch.Count > 0 {
 			t.body.add(batch)
 		}
-		return
+		return fenced
 	}
 	if (!t.inAside || !t.isHeldAt(q)) && !t.isFenced(q, batch.NextOffset) {
 		t.rest += max(batch.MaxOffset-batch.NextOffset, 0)
@@ -223,10 +246,23 @@ func (t *request) readQueue(topic string, queueID int32) {
 	if batch.Count > 0 {
 		if t.err = t.deliver(q, from, batch); t.err != nil {
 			batch.Release()
-			return
+			return false
 		}
-		t.s.Stats.Pop(topic, q.Group, int64(batch.Count), int64(batch.Bytes))
+		t.s.Stats.Pop(q.Topic, q.Group, int64(batch.Count), int64(batch.Bytes))
 	}
+	t.account(q, offset, from, batch)
+	if t.ordered && batch.Count > 0 {
+		return false // only acks advance the offset of an ordered pop
+	}
+	// Commit the new offset, unless an admin has just reset it.
+	if batch.NextOffset != offset && !t.s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, batch.NextOffset) {
+		t.s.Offsets.Commit(q.Group, q.Topic, q.QueueID, batch.NextOffset)
+	}
+	return fenced
+}
+
+// account records the messages that a read has passed. It was meant to begin at offset.
+func (t *request) account(q Queue, offset, from int64, batch *store.Batch) {
 	if from != offset {
 		t.s.Accounting.BeforeCorrection(q)
 	}
@@ -234,13 +270,6 @@ func (t *request) readQueue(topic string, queueID int32) {
 	readable := from + batch.Unreadable
 	if passed := min(batch.NextOffset, batch.MaxOffset) - readable - int64(batch.Count+t.moved); passed > 0 {
 		t.s.Accounting.Scanned(q, readable, batch.NextOffset, passed, batch.Lost, t.filter.Tags != nil || t.filter.Record != nil || t.foreign)
-	}
-	if t.ordered && batch.Count > 0 {
-		return // only acks advance the offset of an ordered pop
-	}
-	// Commit the new offset, unless an admin has just reset it.
-	if batch.NextOffset != offset && !t.s.Offsets.Outdated(q.Group, topic, queueID, batch.NextOffset) {
-		t.s.Offsets.Commit(q.Group, topic, queueID, batch.NextOffset)
 	}
 }
 
@@ -259,12 +288,19 @@ func (t *request) lock(q Queue) bool {
 	return retried
 }
 
-// blocked reports whether the group must acknowledge earlier messages before it gets more from the queue.
-func (t *request) blocked(q Queue, attemptID string) bool {
+// position returns the offset of the next message for the group, and whether it must first acknowledge earlier ones.
+func (t *request) position(q Queue, committed int64, attemptID string) (offset int64, blocked bool) {
 	if t.ordered {
-		return t.s.orders.Blocked(q, attemptID)
+		return t.s.orders.position(q, committed, attemptID)
 	}
-	return t.cfg.EnablePopMessageThreshold && int64(t.s.inflight.Count(q)) > t.cfg.PopInflightMessageThreshold
+	return committed, t.cfg.EnablePopMessageThreshold && int64(t.s.inflight.Count(q)) > t.cfg.PopInflightMessageThreshold
+}
+
+// mayRead reports whether the group can get a message from a queue that ends at end.
+func (t *request) mayRead(q Queue, end int64, attemptID string) bool {
+	committed, _ := t.s.Offsets.Query(q.Group, q.Topic, q.QueueID)
+	offset, blocked := t.position(q, committed, attemptID)
+	return offset < end && !blocked && !t.isFenced(q, offset)
 }
 
 // unlock releases a queue and, if messages remain, wakes a parked pop: a pop that a new message woke meanwhile may have
@@ -273,8 +309,7 @@ func (t *request) unlock(q Queue) {
 	if !t.s.queues.Leave(q) || t.isHeldAt(q) || t.waitsAt(q) {
 		return
 	}
-	_, end, _ := t.s.store.QueueRange(q.Topic, q.QueueID)
-	if offset, _ := t.s.Offsets.Query(q.Group, q.Topic, q.QueueID); offset < end && !t.blocked(q, "") && !t.isFenced(q, offset) {
+	if _, end, _ := t.s.store.QueueRange(q.Topic, q.QueueID); t.mayRead(q, end, "") {
 		t.s.wakePop(q)
 	}
 }
@@ -284,12 +319,17 @@ func (t *request) isFenced(q Queue, offset int64) bool {
 	return t.ordered && t.s.ReadLimit != nil && t.s.ReadLimit(q.Group, q.Topic, q.QueueID, offset) <= offset
 }
 
-// read reads from an offset or, if that is out of range, from the nearest valid one.
-func (t *request) read(q Queue, offset int64) (batch *store.Batch, from int64, err error) {
-	get := store.GetRequest{
-		Topic: q.Topic, QueueID: q.QueueID, Offset: offset, MaxMsgs: t.left, MaxBytes: maxResponseBytes,
-		MatchTags: t.filter.Tags, MatchRecord: t.filter.Record, NoWait: true,
+// getRequest returns the request for a read that stops at end, unless that is 0.
+func (t *request) getRequest(q Queue, offset int64, count int, end int64) store.GetRequest {
+	return store.GetRequest{
+		Topic: q.Topic, QueueID: q.QueueID, Offset: offset, MaxMsgs: count, MaxBytes: maxResponseBytes,
+		MatchTags: t.filter.Tags, MatchRecord: t.filter.Record, NoWait: true, Bounded: end > 0, End: end,
 	}
+}
+
+// read reads from an offset or, if that is out of range, from the nearest valid one.
+func (t *request) read(q Queue, offset int64, count int, end int64) (batch *store.Batch, from int64, err error) {
+	get := t.getRequest(q, offset, count, end)
 	if batch, err = t.get(get); err != nil {
 		return nil, 0, err
 	}
@@ -308,7 +348,7 @@ func (t *request) read(q Queue, offset int64) (batch *store.Batch, from int64, e
 }
 
 func (t *request) getOwn(r store.GetRequest) (batch *store.Batch, err error) {
-	if t.ordered && t.s.ReadLimit != nil {
+	if t.ordered && t.s.ReadLimit != nil && !r.Bounded { // a bounded read repeats one that the limit has allowed
 		r.Bounded, r.End = true, t.s.ReadLimit(t.h.ConsumerGroup, r.Topic, r.QueueID, r.Offset)
 	}
 	batch, t.foreign, err = GetOwn(t.s.store.Get, t.h.ConsumerGroup, r)
@@ -329,11 +369,9 @@ func (t *request) deliver(q Queue, from int64, batch *store.Batch) error {
 	if err != nil {
 		return err
 	}
-	var copies []byte
-	if message.IsRetryTopic(q.Topic) && !t.cfg.PopResponseReturnActualRetryTopic {
-		if copies, err = t.asOriginalTopic(q, from, batch); err != nil {
-			return err
-		}
+	copies, err := t.copiesOf(q, from, batch)
+	if err != nil {
+		return err
 	}
 	if t.ordered {
 		t.recordOrdered(ck)
@@ -342,24 +380,41 @@ func (t *request) deliver(q Queue, from int64, batch *store.Batch) error {
 	} else {
 		t.s.Stats.CK(t.h.Topic, q.Group)
 	}
-	if t.left -= batch.Count; t.ordered && t.h.OneQueue {
+	if t.add(batch, copies); t.ordered && t.h.OneQueue {
 		t.left = 0
 	}
-	if copies != nil {
+	t.appendOffsets(q, from, len(ck.Diffs), func(i int) int64 { return from + int64(ck.Diffs[i]) })
+	return nil
+}
+
+// copiesOf returns the records that replace those of a batch in the response, or nil.
+func (t *request) copiesOf(q Queue, from int64, batch *store.Batch) ([]byte, error) {
+	if !message.IsRetryTopic(q.Topic) || t.cfg.PopResponseReturnActualRetryTopic {
+		return nil, nil
+	}
+	return t.asOriginalTopic(q, from, batch)
+}
+
+// add adds messages to the response, which then owns the batch.
+func (t *request) add(batch *store.Batch, copies []byte) {
+	if t.left -= batch.Count; copies != nil {
 		t.body.addCopies(copies)
 		batch.Release()
 	} else {
 		t.body.add(batch)
 	}
+}
+
+// appendOffsets adds a queue with its count messages to startOffsetInfo and msgOffsetInfo.
+func (t *request) appendOffsets(q Queue, from int64, count int, offset func(i int) int64) {
 	t.starts = strconv.AppendInt(appendQueue(t.starts, q), from, 10)
-	t.msgs = appendQueue(slices.Grow(t.msgs, 10+10*len(ck.Diffs)), q)
-	for i, diff := range ck.Diffs {
+	t.msgs = appendQueue(slices.Grow(t.msgs, 10+10*count), q)
+	for i := range count {
 		if i > 0 {
 			t.msgs = append(t.msgs, ',')
 		}
-		t.msgs = strconv.AppendInt(t.msgs, from+int64(diff), 10)
+		t.msgs = strconv.AppendInt(t.msgs, offset(i), 10)
 	}
-	return nil
 }
 
 // offsetIn returns a record's offset in the queue that it was read from, which may be a light queue.
@@ -455,8 +510,7 @@ func (t *request) missedMessages(attemptID string) bool {
 		if end > l.end {
 			return true
 		}
-		offset, _ := t.s.Offsets.Query(l.Group, l.Topic, l.QueueID)
-		if l.busy && !t.isHeldIn(l.Topic) && end > offset && !t.s.queues.Taken(l.Queue) && !t.blocked(l.Queue, attemptID) && !t.isFenced(l.Queue, offset) {
+		if l.busy && !t.isHeldIn(l.Topic) && !t.s.queues.Taken(l.Queue) && t.mayRead(l.Queue, end, attemptID) {
 			return true
 		}
 	}
@@ -468,6 +522,9 @@ func (t *request) offset(q Queue) int64 {
 	s := t.s
 	offset, ok := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
 	if !t.peek {
+		if t.ordered {
+			s.dropResetWindow(q)
+		}
 		// Clear the POP state after an offset reset. The new offset is already committed.
 		if _, reset := s.Offsets.TakeReset(q.Group, q.Topic, q.QueueID, offset); reset {
 			s.orders.Forget(q)

@@ -94,6 +94,10 @@ type Deps struct {
 	OrderedWaits *clients.OrderedWaits
 	// ReadLimit returns the offset at which an ordered pop must stop. It may be nil.
 	ReadLimit func(group, topic string, queueID int32, from int64) (end int64)
+	// SpansBrokers reports whether a topic's message groups are placed on several Brokers. It may be nil.
+	SpansBrokers func(topic string) bool
+	// Rewound is called when a group will read a queue again from an offset on. It may be nil.
+	Rewound func(group, topic string, queueID int32, offset int64)
 
 	// HandingOver reports whether the next master may not learn of a pop. A woken pop then times out.
 	HandingOver func() bool
@@ -197,7 +201,9 @@ type Service struct {
 
 // New returns a Service without touching the disk. Open must be called before the first request.
 func New(d Deps) *Service {
-	return &Service{Deps: d, orders: NewOrders(d.OrdersFile), buffer: NewInterim(d.BufferFile)}
+	s := &Service{Deps: d, orders: NewOrders(d.OrdersFile), buffer: NewInterim(d.BufferFile)}
+	s.orders.outdated = func(q Queue, offset int64) bool { return d.Offsets.Outdated(q.Group, q.Topic, q.QueueID, offset) }
+	return s
 }
 
 // Open attaches the opened store and the timer.
@@ -246,7 +252,20 @@ func (s *Service) FirstUnacked(q Queue) (Unacked, bool) {
 	}
 	offset, unblockMs, deliveries := s.orders.FirstUnacked(q)
 	committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
-	return Unacked{offset, unblockMs, max(out.OrderedEnd-offset, 0), deliveries}, deliveries > 0 && offset >= committed
+	return Unacked{offset, unblockMs, max(out.OrderedEnd-offset-s.orders.Finished(q), min(out.OrderedEnd, 1)), deliveries}, deliveries > 0 && offset >= committed
+}
+
+// StuckKeys names message groups in a queue in which a group locks keys: that of the first unacknowledged message, and the one with the
+// most messages in the window, if the other message groups wait for room in it. Either may be empty. It reads the two messages.
+func (s *Service) StuckKeys(q Queue) (first, blocking string) {
+	offset, exists := s.orders.blocker(q)
+	if offset >= 0 {
+		blocking = s.messageGroupAt(q, offset)
+	}
+	if offset, _, deliveries := s.orders.FirstUnacked(q); exists && deliveries > 0 {
+		first = s.messageGroupAt(q, offset)
+	}
+	return first, blocking
 }
 
 // Overdue reports whether the revive service is about to redeliver a popped message without more time passing.

@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package ordering
+
+// SpansBrokers reports whether a topic's placement has queues on several Brokers.
+func (s *Service) SpansBrokers(name string) bool { return len(s.stateOf(name).Placement.Queues) > 1 }
