@@ -78,6 +78,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "offset expiry", Master: expiry.run},
 		{Name: "namespaces", Recover: b.namespaces.Lead},
 		{Name: "accounting", Forget: b.accounting.Forget},
+		redriveFeature(b),
 	}
 	if b.timer != nil {
 		features = append(features, timerFeature(b.timer, masterTimer))

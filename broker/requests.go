@@ -10,6 +10,7 @@ import (
 
 	"rocketd/broker/internal/authadmin"
 	"rocketd/broker/internal/ordering"
+	"rocketd/broker/internal/redrive"
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/clientnames"
 	"rocketd/internal/clientrelay"
@@ -117,6 +118,7 @@ func (b *Broker) requests() *remoting.Mux {
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
 	orderingRequests(m, b.lanes, b.ordering)
+	redriveRequests(m, b)
 	b.electionRequests(m, b.lanes)
 	lists := newListGuard(b)
 	b.adminRequests(m, b.lanes, lists)
@@ -221,6 +223,15 @@ func orderingRequests(m *remoting.Mux, l lanes, s *ordering.Service) {
 	remoting.Handle(m, protocol.SyncPlacement, l.relay, s.Sync, remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.ReleaseBroker, l.relay, s.Release, remoting.NeedsCluster(protocol.Update))
 	remoting.Handle(m, protocol.GetOrderRisks, l.admin, s.Risks, remoting.NeedsCluster(protocol.Get))
+}
+
+// redriveRequests registers the requests for dead letters. They need no permission on a topic: the group has received these
+// messages before, and no other gets them.
+func redriveRequests(m *remoting.Mux, b *Broker) {
+	serve := forThisBroker(b, redrive.New(redriveDeps(b)).Serve)
+	remoting.Handle(m, protocol.GetDeadLetters, b.lanes.query, serve, remoting.Needs(protocol.Sub|protocol.Get))
+	remoting.Handle(m, protocol.RedriveDeadLetters, b.lanes.relay, serve, remoting.Needs(protocol.Sub|protocol.Update))
+	remoting.Handle(m, protocol.DiscardDeadLetters, b.lanes.relay, serve, remoting.Needs(protocol.Sub|protocol.Update))
 }
 
 // electionRequests registers the admin requests that Java's Controller serves, and its notification.

@@ -23,6 +23,7 @@ func TestEveryServedCodeHasRows(t *testing.T) {
 			"startscrub": true, "getscrubstatus": true, "skipunreadablemessage": true, "readcommitlog": true,
 			"getplacement": true, "syncplacement": true, "releasebroker": true, "getorderrisks": true,
 			"gethistory": true, "getrates": true, "getvoters": true, "updatevoters": true, "reportrejections": true, "forgetslave": true,
+			"getdeadletters": true, "redrivedeadletters": true, "discarddeadletters": true,
 			"updatenamespace": true, "deletenamespace": true, "getnamespaces": true,
 		}
 		for _, f := range slices.Concat(families, transactionRows, liteRows) {

@@ -41,6 +41,8 @@ var adminRequests = map[int32]func(body []byte) string{
 	protocol.ResetMasterFlushOffset:               nil,
 	protocol.ReleaseBroker:                        nil,
 	protocol.SkipUnreadableMessage:                nil,
+	protocol.RedriveDeadLetters:                   rawBody,
+	protocol.DiscardDeadLetters:                   rawBody,
 	protocol.PopRollback:                          nil,
 	protocol.ControllerElectMaster:                nil,
 	protocol.StartScrub:                           nil,

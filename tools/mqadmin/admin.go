@@ -237,6 +237,7 @@ Further commands in rocketd:
    updateNamespace                     Declare a namespace, which then has its own topics and groups.
    deleteNamespace                     Remove a namespace's declaration. Its topics and groups remain.
    namespaceList                       List the namespaces that are declared or in use.
+   redrive                             Deliver a group's dead letters to that group again, or discard them.
    resolveTransaction                  List, commit or roll back undecided transactions.
    skipUnreadableMessage               Let an ordered group skip the unreadable message at which it waits.
    updateAclConfig                     Create or update an ACL 1.0 account.
@@ -267,7 +268,7 @@ func Names() []string {
 func allCommands() []*command {
 	own := []*command{
 		doctorCommand(), votersCommand(), drainBrokerCommand(), resourcesCommand(), forgetSlaveCommand(), scrubCommand(), skipUnreadableCommand(),
-		releaseBrokerCommand(),
+		releaseBrokerCommand(), redriveCommand(),
 		resolveTransactionCommand(), updateNamespaceCommand(), deleteNamespaceCommand(), namespaceListCommand(),
 	}
 	return slices.Concat(commands, plainACLCommands(), own)

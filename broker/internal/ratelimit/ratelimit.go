@@ -106,6 +106,8 @@ func (l *Limits) Intercept(_ context.Context, c *remoting.Call) error {
 	case protocol.QueryMessage, protocol.PeekMessage, protocol.QueryConsumeQueue, protocol.GetTopicStatsInfo, protocol.GetConsumeStats,
 		protocol.GetBrokerConsumeStats:
 		return l.admit(c, l.Query, field("topic"), field("consumerGroup"), 0)
+	case protocol.GetDeadLetters:
+		return l.admit(c, l.Query, "", field("group"), 0)
 	}
 	return nil
 }
