@@ -47,7 +47,7 @@ func TestAMessageGroupIsOrderedAcrossQueues(t *testing.T) {
 		"1 send m class=proxied value=k; 2 send n class=proxied value=k" + overtaken:                 Order,
 		"1 send m class=proxied value=k; 2 send n class=proxied value=other" + overtaken:             "",
 		"1 send m class=proxied value=k for=1.5; 2 send n class=proxied value=k" + overtaken:         "",
-		"1 send m class=proxied value=k outcome=unknown; 2 send n class=proxied value=k" + overtaken: "",
+		"1 send m class=proxied value=k outcome=unknown; 2 send n class=proxied value=k" + overtaken: Unavailable, // but not Order
 	} {
 		require.Equal(t, want, violatedBy(t, history.Subscription{Pop: true, Ordered: true}, events), events)
 	}

@@ -36,6 +36,11 @@ func TestSeedsRepeatAndCoverEverything(t *testing.T) {
 			workloads[name] = true
 		}
 	}
+	for seed := range uint64(20) { // the fixed seeds lack the later workloads
+		for _, name := range generate(t, FirstDamageSeed+seed, Options{}).Workloads {
+			workloads[name] = true
+		}
+	}
 	require.Len(t, modes, len(Modes))
 	require.Len(t, kinds, len(Kinds))
 	require.Subset(t, workloads, workloadNames(history.Elected, func(w workload.Workload) bool { return w.Name != workload.Lagging }))
