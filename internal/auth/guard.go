@@ -125,7 +125,7 @@ const clientActions = protocol.Pub | protocol.Sub | protocol.Get | protocol.List
 
 // changesServer reports whether a request may need more than clientActions: an admin request, or a replica's state.
 func changesServer(code int32) bool {
-	return Administers(code) || code == protocol.ExchangeBrokerHAInfo
+	return Administers(code) || code == protocol.ExchangeBrokerHAInfo || code == protocol.SyncPlacement
 }
 
 // enforced returns the needs that a user must have: all of them or, without authorization, those of administration.
@@ -193,7 +193,7 @@ func (g *Guard) Sign(ctx context.Context, req *protocol.Command, from string) *p
 
 func (g *Guard) signerOf(req *protocol.Command) (*account, error) {
 	user, _ := req.Field(protocol.ExtAccessKey)
-	return g.authenticate(user, func(a *account) bool { return a.secret.Signed(req) })
+	return g.authenticate(user, func(a *account) bool { return a.secret.Signed(req) || a.signedByPeer(req) })
 }
 
 // preAuthenticated returns the account of a user whose signature has already been verified elsewhere.
