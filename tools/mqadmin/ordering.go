@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/tools/adminclient"
 )
@@ -99,7 +100,8 @@ func (s *session) warnOfReordering(topic string, addrs ...string) {
 
 // warnIfQueuesMove precedes an update of a topic, given as its new configuration by Broker address.
 func (s *session) warnIfQueuesMove(topic string, configs map[string]*protocol.TopicConfig) {
-	route, err := s.Route(topic)
+	query := rpc.AsTool(adminclient.Request(protocol.GetRouteInfoByTopic, protocol.RouteHeader{Topic: topic})) // a new topic has no route
+	route, err := adminclient.Decode[protocol.TopicRoute](s.CallNameServer(query))
 	if err != nil {
 		return // the topic is new, or there is no NameServer
 	}
