@@ -61,6 +61,7 @@ var actions = map[int32]protocol.Actions{
 	protocol.ConsumeMessageDirectly:    protocol.Sub,
 	protocol.UpdateConsumerOffset:      protocol.Sub | protocol.Update,
 	protocol.GetRouteInfoByTopic:       protocol.Pub | protocol.Sub | protocol.Get,
+	protocol.GetPlacement:              protocol.Pub,
 	protocol.SendMessageV2:             protocol.Pub,
 	protocol.UpdateAndCreateTopic:      protocol.Create,
 	protocol.DeleteTopicInBroker:       protocol.Delete,

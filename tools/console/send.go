@@ -78,7 +78,7 @@ func (rq *request) chooseQueue(t *doctor.Topic, messageGroup string) (to destina
 		return to, err
 	}
 	if messageGroup != "" {
-		if to, err = rq.orderedQueue(t, messageGroup); err != nil || to.broker != nil {
+		if to, err = rq.placedQueue(t, messageGroup); err != nil || to.broker != nil {
 			return to, err
 		}
 	}
