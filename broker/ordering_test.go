@@ -176,3 +176,16 @@ func TestARecreatedTopicHasNoFences(t *testing.T) {
 		require.Equal(t, []string{"recreated"}, f.consume(0, ""))
 	})
 }
+
+func TestAChangeBeforeTheFirstPlacementIsFenced(t *testing.T) {
+	withVirtualTime(t, func(t *testing.T) {
+		f := &orderingFixture{t: t, w: dial(t, newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), nil), "10911"), known: &placement.Placement{}}
+		f.setQueues(1, "")
+		f.mustCall(protocol.SendMessage, sendFields("T", "queueId=0 properties="+props(message.PropShardingKey+"="+movedKey)), "of an old Proxy")
+		f.setQueues(2, "")
+		f.mustSend("new", "A")
+		require.Empty(t, f.consume(1, ""))
+		require.Equal(t, []string{"of an old Proxy"}, f.consume(0, ""))
+		require.Equal(t, []string{"new"}, f.consume(1, ""))
+	})
+}

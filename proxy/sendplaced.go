@@ -34,6 +34,8 @@ const (
 	defaultPlacedWait = 2500 * time.Millisecond
 	// refreshInterval limits how often the failed sends of a topic query its placement, and each query.
 	refreshInterval = 500 * time.Millisecond
+	// changeTime is how long a topic that prefers availability waits for a change of its placement.
+	changeTime = time.Second
 	// maxRedirects is how many new placements a send follows without a pause.
 	maxRedirects    = 3
 	maxPlacedTopics = 100_000
@@ -126,7 +128,7 @@ func (s *Server) sendPlaced(ctx context.Context, c *client, topic []Part, m chec
 			return sendEntry(part, &h, m, resp)
 		case errors.Is(wait, errRedirected):
 			continue
-		case mayMove && s.hasHealthyBroker(topic):
+		case mayMove && s.hasHealthyBroker(topic) && (err != nil || resp.Code != protocol.PlacementChanged || wall.Since(began) >= changeTime):
 			return s.sendElsewhere(ctx, c, topic, m)
 		}
 		attemptCtx = retryCtx

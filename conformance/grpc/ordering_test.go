@@ -7,6 +7,8 @@ package grpc
 import (
 	"context"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,6 +28,7 @@ import (
 	"rocketd/conformance/target"
 	"rocketd/internal/model/placement"
 	"rocketd/protocol"
+	"rocketd/remoting"
 )
 
 // keyed is a cluster with a FIFO topic. Each message has its message group and its number in that group as its body.
@@ -35,17 +38,26 @@ type keyed struct {
 	topic string
 	other *target.Server // broker-b, which lacks the topic at first
 
+	keys      remoting.Credentials // of mqadmin and the clients
+	namespace string               // of the clients; topic and the groups have its prefix
+
 	mu   sync.Mutex
 	sent map[string]int // by message group
 }
 
-func newKeyed(t *testing.T, local bool) *keyed {
-	c, keys := target.New(t, target.Binary, options(nil)), map[string]string{}
-	if local {
+func newKeyed(t *testing.T, local bool) *keyed { return newKeyedWith(t, local, options(nil)) }
+
+func newKeyedWith(t *testing.T, local bool, o target.Options) *keyed {
+	c, keys := target.New(t, target.Binary, o), maps.Clone(o.Broker)
+	switch {
+	case keys["bindAddress"] != "": // as on another host, clients reach broker-b through its own Proxy
+		_, keys["grpcServerPort"], _ = strings.Cut(c.GRPC(), ":")
+		keys["bindAddress"], keys["brokerIP1"] = "127.0.0.2", "127.0.0.2"
+	case local:
 		port, err := target.FreePort()
 		require.NoError(t, err)
 		keys["grpcServerPort"] = fmt.Sprint(port)
-	} else {
+	default:
 		p, err := c.AddProxy()
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, p.Kill()) })
@@ -54,6 +66,7 @@ func newKeyed(t *testing.T, local bool) *keyed {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = other.Kill() })
 	k := &keyed{Cluster: c, t: t, topic: newTopic(t, c, "FIFO", 2), other: other, sent: map[string]int{}}
+	k.keys, _ = o.Keys.(remoting.Credentials)
 	await(t, "the registration of broker-b", func() bool { return strings.Contains(k.admin("clusterList"), "broker-b") })
 	return k
 }
@@ -61,6 +74,7 @@ func newKeyed(t *testing.T, local bool) *keyed {
 func (k *keyed) tryAdmin(args ...string) (string, error) {
 	in, err := target.Checkout(k.Home)
 	require.NoError(k.t, err)
+	in.Env = slices.Concat(in.Env, []string{"ROCKETMQ_ACCESS_KEY=" + k.keys.AccessKey, "ROCKETMQ_SECRET_KEY=" + k.keys.SecretKey})
 	out, err := in.Command("mqadmin", append(args, "-n", k.Names.Addr)...).CombinedOutput()
 	return string(out), err
 }
@@ -79,16 +93,32 @@ func (k *keyed) setQueues(broker *target.Server, queues int) string {
 
 func (k *keyed) orderedGroup() string {
 	group := unique(k.t, "group")
+	if k.namespace != "" {
+		group = k.namespace + "%" + group
+	}
 	k.admin("updateSubGroup", "-c", "DefaultCluster", "-g", group, "-o", "true", "-a", "+consume.from=earliest")
 	return group
 }
 
 type sendFunc func(key, body string) error
 
+// clientName returns the name by which the clients know a topic or group.
+func (k *keyed) clientName(stored string) string { return strings.TrimPrefix(stored, k.namespace+"%") }
+
+func (k *keyed) config(group string) *mq.Config {
+	c := config(k.Cluster, k.clientName(group))
+	c.NameSpace, c.Credentials.AccessKey, c.Credentials.AccessSecret = k.namespace, k.keys.AccessKey, k.keys.SecretKey
+	return c
+}
+
 func (k *keyed) goProducer() sendFunc {
-	p := newProducer(k.t, k.Cluster, mq.WithTopics(k.topic))
+	topic := k.clientName(k.topic)
+	p, err := mq.NewProducer(k.config(""), mq.WithTopics(topic))
+	require.NoError(k.t, err)
+	require.NoError(k.t, p.Start())
+	k.t.Cleanup(func() { _ = p.GracefulStop() })
 	return func(key, body string) error {
-		m := &mq.Message{Topic: k.topic, Body: []byte(body)}
+		m := &mq.Message{Topic: topic, Body: []byte(body)}
 		m.SetMessageGroup(key)
 		_, err := p.Send(context.Background(), m)
 		return err
@@ -167,10 +197,18 @@ func (k *keyed) requireOrder(bodies func() []string) {
 
 // consume starts a push consumer that takes this time for each message.
 func (k *keyed) consume(group string, delay func() time.Duration) *inbox {
-	return newPushConsumer(k.t, k.Cluster, group, k.topic, mq.SUB_ALL, func(*mq.MessageView) mq.ConsumerResult {
-		<-time.After(delay())
-		return mq.SUCCESS
-	})
+	got := new(inbox)
+	c, err := mq.NewPushConsumer(k.config(group), mq.WithPushAwaitDuration(5*time.Second),
+		mq.WithPushSubscriptionExpressions(map[string]*mq.FilterExpression{k.clientName(k.topic): mq.SUB_ALL}),
+		mq.WithPushMessageListener(&mq.FuncMessageListener{Consume: func(m *mq.MessageView) mq.ConsumerResult {
+			<-time.After(delay())
+			got.put(m)
+			return mq.SUCCESS
+		}}))
+	require.NoError(k.t, err)
+	require.NoError(k.t, c.Start())
+	k.t.Cleanup(func() { _ = c.GracefulStop() })
+	return got
 }
 
 func instantly() time.Duration { return 0 }
@@ -208,7 +246,7 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 				change()
 				before := k.total()
 				await(t, "sends after "+what, func() bool { return k.total() >= before+4*messageGroups })
-				t.Logf("%s: the longest send took %v; %d have failed; the group lags by %d", what, time.Duration(longest.Load()).Round(time.Millisecond),
+				t.Logf("%-24s longest pause %6v, %d failed sends, lag %d", what, time.Duration(longest.Load()).Round(time.Millisecond),
 					failed.Swap(0), k.total()-len(lagging.bodies()))
 			}
 			step("no change", func() {})
@@ -232,7 +270,9 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 			require.Greater(t, k.storedOn(k.other), drained)
 			delay.Store(0)
 			replaying := k.consume(late, instantly)
-			step("drain", func() { require.Contains(t, k.admin("drainBroker", "-b", "broker-b", "--quietPeriod", "1s"), "can be removed") })
+			step("drain", func() {
+				require.Contains(t, k.admin("drainBroker", "-b", "broker-b", "--quietPeriod", "1s"), "can be removed")
+			})
 			step("remove the replica group", func() { require.NoError(t, k.other.Stop()) })
 			stop()
 			traffic.Wait()
@@ -240,6 +280,61 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 			k.requireOrder(replaying.bodies)
 		})
 	}
+}
+
+// requireOrderWhenBrokerBJoins gives a group a backlog on broker-a, and later messages of the same message groups on broker-b.
+func (k *keyed) requireOrderWhenBrokerBJoins() {
+	send, group := k.goProducer(), k.orderedGroup()
+	k.sendRounds(send, 2)
+	k.setQueues(k.other, 4)
+	onB := regexp.MustCompile(`(?m)^broker-b +\d+ +0 +[1-9]`)
+	await(k.t, "messages on broker-b", func() bool {
+		require.NoError(k.t, k.next(send, keyName(k.total())))
+		return onB.MatchString(k.admin("topicStatus", "-t", k.topic))
+	})
+	k.sendRounds(send, 1)
+	k.requireOrder(k.consume(group, func() time.Duration { return 20 * time.Millisecond }).bodies)
+}
+
+func TestTheOrderHoldsWithACL(t *testing.T) {
+	t.Parallel()
+	for name, inner := range map[string]string{"internal credentials": `{"accessKey":"inner","secretKey":"of-inner"}`, "no internal credentials": ""} {
+		t.Run(name, func(t *testing.T) {
+			o := options(map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "bindAddress": "127.0.0.1",
+				"initAuthenticationUser": `{"username":"admin","password":"of-admin"}`, "innerClientAuthenticationCredentials": inner})
+			o.Keys = remoting.Credentials{AccessKey: "admin", SecretKey: "of-admin"}
+			k := newKeyedWith(t, true, o)
+			k.admin("createUser", "-b", k.other.Addr, "-u", "a-local-admin", "-p", "of-broker-b", "-t", "Super")
+			k.requireOrderWhenBrokerBJoins()
+		})
+	}
+}
+
+func TestTheOrderHoldsInANamespace(t *testing.T) {
+	t.Parallel()
+	k := newKeyed(t, false)
+	k.admin("updateNamespace", "-c", "DefaultCluster", "--namespace", "prod")
+	k.namespace, k.topic = "prod", "prod%"+k.topic
+	k.setQueues(k.Broker, 2)
+	k.requireOrderWhenBrokerBJoins()
+}
+
+func TestDoctorNamesTheMessageThatHoldsBackAChange(t *testing.T) {
+	t.Parallel()
+	k := newKeyed(t, true)
+	send, group := k.goProducer(), k.orderedGroup()
+	require.NoError(t, k.next(send, "poisoned"))
+	k.setQueues(k.Broker, 4)
+	k.sendRounds(send, 1)
+	newPushConsumer(t, k.Cluster, group, k.topic, mq.SUB_ALL, func(*mq.MessageView) mq.ConsumerResult {
+		<-t.Context().Done()
+		return mq.SUCCESS
+	})
+	named := regexp.MustCompile(`The oldest is \w{20,}, of the message group "poisoned", at offset 0`)
+	await(t, "an observation", func() bool {
+		out, _ := k.tryAdmin("doctor", group)
+		return named.MatchString(strings.Join(strings.Fields(out), " "))
+	})
 }
 
 func TestFewerQueuesStrandNoMessageAndAReplayIsInOrder(t *testing.T) {

@@ -5,7 +5,9 @@
 package doctor
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
@@ -74,9 +76,13 @@ func fencesWaiting(s *Snapshot) (found []*Finding) {
 		if on.Error != "" {
 			return
 		}
-		f := observation(i18n.T("finishes the messages before a change of the queues"),
-			i18n.T("In {1}, later messages have waited for {2}, because {3} earlier {3|message is|messages are} left on {4}.",
-				w.Topic, millis(w.ForMs), on.Remaining, on.Broker),
+		evidence := i18n.T("In {1}, later messages have waited for {2}, because {3} earlier {3|message is|messages are} left on {4}.",
+			w.Topic, millis(w.ForMs), on.Remaining, on.Broker)
+		if m := on.Oldest; m != nil {
+			evidence = i18n.T("{1} The oldest is {2}, of the message group {3}, at offset {4} of queue {5}.",
+				evidence, cmp.Or(m.ID, "-"), strconv.Quote(m.MessageGroup), strconv.FormatInt(m.Offset, 10), m.QueueID)
+		}
+		f := observation(i18n.T("finishes the messages before a change of the queues"), evidence,
 			i18n.T("Let the group consume them, or skip them with mqadmin resetOffsetByTime."))
 		f.Subject, f.Group, f.Since, f.detail = w.Group, s.groups[w.Group], s.ago(w.ForMs), w.Topic+"/"+on.Broker
 		found = append(found, f)

@@ -155,7 +155,8 @@ func (s *Service) reconcile(ctx context.Context, t *topic, in intent) error {
 			return nil
 		}
 	} else if len(newest.Sealing) == 0 {
-		s.learn(t, &current)
+		s.activate(t, current.Version)
+		defer s.learn(t, &current) // not earlier, because a seal expects the version that this Broker has reported
 	}
 	next := v.wanted(&current, in.gone)
 	switch {
@@ -188,9 +189,8 @@ func (v *view) checkResponded(gone string) error {
 	return nil
 }
 
-// learn takes over a version that is active on another Broker, if this one has sealed for it or has no part in it.
+// learn takes over a version that is active on another Broker, if this one has no part in it.
 func (s *Service) learn(t *topic, active *placement.Placement) {
-	s.activate(t, active.Version)
 	s.update(t, func(st *state) bool {
 		if st.Placement.Version >= active.Version || !st.isActive() || st.Placement.On(s.BrokerName) > 0 || active.On(s.BrokerName) > 0 {
 			return false
@@ -213,15 +213,17 @@ func (s *Service) propose(ctx context.Context, t *topic, v *view, next placement
 			request.Sealing = append(request.Sealing, name)
 		}
 	}
-	if v.newest().Placement.Version == 0 && len(request.Sealing) == 1 {
-		request.Earlier = nil // no message group moves
-	}
 	for _, name := range request.Sealing {
 		if err := v.peers.seal(ctx, name, v.statuses[name].Placement.Version, &request); err != nil {
 			return fmt.Errorf("broker %s: %w", name, err)
 		}
 	}
-	s.Log.Info().Str("topic", t.name).Int64("version", next.Version).Interface("queues", next.Queues).Msg("the topic's message groups have a new placement")
+	if len(next.Queues) > 0 {
+		s.Log.Info().Str("topic", t.name).Int64("version", next.Version).Interface("queues", next.Queues).Msg("the topic's message groups have a new placement")
+	} else {
+		s.Log.Warn().Str("topic", t.name).Errs("causes", slices.Collect(maps.Values(v.failures))).
+			Msg("the topic has no placement, so a change of its queues or an outage can reorder its message groups")
+	}
 	callEach(ctx, request.Sealing, func(ctx context.Context, name string) (struct{}, error) { // a Broker that misses this asks the others
 		return struct{}{}, v.peers.activate(ctx, name, next.Version)
 	})

@@ -12,8 +12,11 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
+	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/remoting"
 )
 
@@ -47,6 +50,8 @@ func (s *Service) ReadLimit(group, name string, queueID int32, from int64) (end 
 type progress struct {
 	Expired   bool  `json:"expired,omitzero"`   // it has none of their messages any more
 	Remaining int64 `json:"remaining,omitzero"` // the messages that a group has not committed
+	// Oldest is the first of these that was stored. If it keeps failing, it holds back everything after the fence.
+	Oldest *diagnostics.FenceMessage `json:"oldest,omitempty"`
 }
 
 // progress compares a group's current offsets with the ends of the versions before version. Queues that are no longer readable do
@@ -64,6 +69,7 @@ func (s *Service) progress(name string, version int64, group string) (result pro
 	if i < 0 { // this Broker has left the placement earlier
 		i = len(st.Fences) - 1
 	}
+	oldestAt := int64(math.MaxInt64)
 	for queueID, end := range st.Fences[i].Ends {
 		first, _, _ := s.Store().QueueRange(name, queueID)
 		_, stored, _ := s.Store().QueueRangeWithUnconfirmed(name, queueID)
@@ -77,10 +83,27 @@ func (s *Service) progress(name string, version int64, group string) (result pro
 		if !ok || committed < 0 {
 			committed, _ = s.Offsets.ChosenStart(group, name, queueID)
 		}
-		result.Remaining += max(end-max(committed, first), 0)
+		next := max(committed, first)
+		if next >= end || group == "" {
+			continue
+		}
+		result.Remaining += end - next
+		if phyOffset, _, _, ok := s.Store().TagsCodeAt(name, queueID, next); ok && phyOffset < oldestAt {
+			oldestAt, result.Oldest = phyOffset, &diagnostics.FenceMessage{QueueID: queueID, Offset: next}
+		}
+	}
+	if result.Oldest != nil {
+		if m, err := s.Store().Message(oldestAt); err == nil {
+			result.Oldest.ID, _ = message.Property(m.Properties, message.PropUniqKey)
+			result.Oldest.MessageGroup, _ = message.Property(m.Properties, message.PropShardingKey)
+			result.Oldest.ID, result.Oldest.MessageGroup = clip(result.Oldest.ID), clip(result.Oldest.MessageGroup)
+		}
 	}
 	return result, nil
 }
+
+// clip returns a short copy of a property that JSON can encode.
+func clip(text string) string { return strings.ToValidUTF8(fmt.Sprintf("%.128s", text), "?") }
 
 // expireFences removes a Broker from each fence before which it has no messages any more.
 func (s *Service) expireFences(ctx context.Context, t *topic, v *view) {

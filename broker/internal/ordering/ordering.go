@@ -27,6 +27,7 @@ import (
 	"rocketd/internal/model/deletion"
 	"rocketd/internal/model/placement"
 	"rocketd/protocol"
+	"rocketd/remoting"
 	"rocketd/store"
 	"rocketd/store/metadata"
 )
@@ -54,6 +55,7 @@ type Deps struct {
 	CheckMaster   func() error                      // fails unless this Broker can store messages
 	CheckProgress func() error                      // fails unless this Broker has the current consumer offsets
 	Publish       func() error                      // makes the result of Snapshot durable, also on the slaves
+	PeerKeys      func() []remoting.Credentials     // what to sign with, if the Broker has ACL but no internal credentials
 	OrderedGroups func(topic string) (all []string) // the groups that consume a topic in order
 }
 
@@ -68,6 +70,14 @@ type state struct {
 }
 
 func (st *state) isActive() bool { return len(st.Sealing) == 0 }
+
+// reliesOn reports whether a Broker has taken part in the placement, and still matters to it.
+func (st *state) reliesOn(broker string) bool {
+	return st.Placement.On(broker) > 0 || slices.Contains(st.Sealing, broker) || slices.ContainsFunc(st.Fences, func(f fence) bool {
+		released, named := f.Brokers[broker]
+		return named && !released
+	})
+}
 
 // fence is where a version begins on this Broker.
 type fence struct {

@@ -11,12 +11,14 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/model/failure"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -33,7 +35,7 @@ const (
 )
 
 var (
-	// errUnsupported is the failure of Apache RocketMQ, of rocketd 0.3.0, and of a Broker that does not accept this one's credentials.
+	// errUnsupported is the failure of Apache RocketMQ, of rocketd 0.3.0, and of a Broker that has never accepted this one's credentials.
 	errUnsupported = errors.New("the broker does not take part in placements")
 	errNoMaster    = errors.New("no master is registered with the NameServers")
 )
@@ -134,9 +136,11 @@ func (p *peers) send(ctx context.Context, broker string, req *protocol.Command) 
 	if err != nil {
 		return nil, err
 	}
-	resp, err := p.s.Cluster.Call(ctx, addr, req)
+	resp, err := p.s.callSigned(ctx, addr, req)
 	switch {
-	case rpc.Rejected(err, protocol.RequestCodeNotSupported, protocol.NoPermission):
+	case isDenied(err) && p.s.stateOf(p.topic).reliesOn(broker): // it counts as down, or a wrong password would break the order
+		return nil, fmt.Errorf("%w; give all Brokers the same innerClientAuthenticationCredentials", err)
+	case isDenied(err), rpc.Rejected(err, protocol.RequestCodeNotSupported):
 		return nil, fmt.Errorf("%w: %w", errUnsupported, err)
 	case rpc.Rejected(err, protocol.PlacementChanged):
 		return nil, errConflict
@@ -144,6 +148,29 @@ func (p *peers) send(ctx context.Context, broker string, req *protocol.Command) 
 		return nil, err
 	}
 	return resp.Body, nil
+}
+
+// callSigned tries the PeerKeys until the other Broker accepts one.
+func (s *Service) callSigned(ctx context.Context, addr string, req *protocol.Command) (resp *protocol.Command, err error) {
+	keys := s.PeerKeys()
+	if len(keys) == 0 {
+		return s.Cluster.Call(ctx, addr, req)
+	}
+	for _, key := range keys {
+		signed := *req
+		signed.Fields = slices.Clone(req.Fields)
+		key.Sign(&signed)
+		if resp, err = s.Cluster.Call(ctx, addr, &signed); !isDenied(err) {
+			break
+		}
+	}
+	return resp, err
+}
+
+// isDenied recognizes the rejections of ACL 2.0, and those of ACL 1.0, which have the code SystemError.
+func isDenied(err error) bool {
+	rejection, ok := errors.AsType[*protocol.Error](err)
+	return ok && (rejection.Code == protocol.NoPermission || failure.OfRemark(rejection.Remark) == failure.Denied)
 }
 
 func (p *peers) call(ctx context.Context, timeout time.Duration, h *protocol.SyncPlacementHeader, body []byte) ([]byte, error) {

@@ -97,6 +97,9 @@ func (s *Service) seal(ctx context.Context, name string, expected int64, request
 			return fmt.Errorf("flush the messages before the change: %w", err)
 		}
 	}
+	if _, own := next.Brokers[s.BrokerName]; own && len(next.Brokers) == 1 && len(next.Ends) == 0 {
+		next.Brokers = nil // there are no earlier messages
+	}
 	sealed := s.update(t, func(st *state) bool {
 		if st.Placement.Version != expected {
 			return false

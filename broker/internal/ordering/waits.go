@@ -163,7 +163,7 @@ func (s *Service) blockers(ctx context.Context, key waitKey) (all []diagnostics.
 	for n, name := range names {
 		switch err := errs[n]; {
 		case err == nil && results[n].Remaining > 0:
-			all = append(all, diagnostics.FenceBlocker{Broker: name, Remaining: results[n].Remaining})
+			all = append(all, diagnostics.FenceBlocker{Broker: name, Remaining: results[n].Remaining, Oldest: results[n].Oldest})
 		case err != nil && !errors.Is(err, errUnsupported) && !fences[i].Brokers[name]:
 			all = append(all, diagnostics.FenceBlocker{Broker: name, Error: err.Error()})
 		}

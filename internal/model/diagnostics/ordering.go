@@ -20,6 +20,16 @@ type FenceBlocker struct {
 	Broker    string `json:"brokerName"`
 	Remaining int64  `json:"remaining,omitempty"`
 	Error     string `json:"error,omitempty"`
+
+	Oldest *FenceMessage `json:"oldest,omitempty"` // of the remaining messages
+}
+
+// FenceMessage identifies a message before a fence.
+type FenceMessage struct {
+	QueueID      int32  `json:"queueId"`
+	Offset       int64  `json:"offset"`
+	ID           string `json:"id,omitempty"`
+	MessageGroup string `json:"messageGroup,omitempty"`
 }
 
 // Reordering is a change of a topic's queues that may have reordered the messages of remoting producers.

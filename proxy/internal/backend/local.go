@@ -75,6 +75,7 @@ func (l *Local) Handle(ctx context.Context, broker string, peer remoting.Peer, r
 	if broker != l.broker.Name() {
 		if _, reached := l.reached.Load(broker); !reached {
 			if _, err := l.remote.addrOf(ctx, broker); err != nil {
+				l.remote.known.recordFailure(broker) // a placement may name a Broker that has just registered
 				return nil, ErrUnknownBroker
 			}
 			l.reached.Store(strings.Clone(broker), true)
