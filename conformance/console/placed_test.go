@@ -11,7 +11,7 @@ import (
 	"rocketd/tools/adminclient"
 )
 
-// A change that waits for another Broker leaves the placement as it is, and so unlike the topic's configuration.
+// The placement names a Broker that has left the route.
 func TestATestMessageFollowsThePlacement(t *testing.T) {
 	t.Parallel()
 	s := inProcess(t)
