@@ -35,7 +35,7 @@ type SendSettings struct {
 	StartAcceptSendRequestTimeMs int64 `conf:"startAcceptSendRequestTimeStamp,hot"`
 	// The region name that clients record in message traces.
 	RegionID string `conf:"regionId,static"`
-	// Allows clients to record message traces.
+	// Allows clients and Proxies to record the traces of the messages that this Broker stores.
 	TraceOn bool `conf:"traceOn,hot"`
 	// Reply messages are stored in addition to being pushed to the waiting producer.
 	StoreReplyMessageEnable bool `conf:"storeReplyMessageEnable,hot"`
@@ -60,8 +60,9 @@ var sendOutcomes = remoting.CountFromZero(protocol.Success, protocol.SystemError
 // and the call is parked while it waits for the fsync.
 func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHeader) (*protocol.SendResult, error) {
 	cfg := b.cfg.Load()
+	topic, known := b.topics.Get(h.Topic)
 	c.SetField(protocol.ExtRegion, cfg.RegionID)
-	c.SetField(protocol.ExtTraceOn, strconv.FormatBool(cfg.TraceOn))
+	c.SetField(protocol.ExtTraceOn, strconv.FormatBool(isTraced(cfg, topic)))
 	if err := b.checkSend(cfg, h); err != nil {
 		return nil, err
 	}
@@ -73,7 +74,6 @@ func (b *Broker) send(ctx context.Context, c *remoting.Call, h *protocol.SendHea
 	if mayPark && b.replication.Pending.Full() {
 		return nil, protocol.Errorf(protocol.SystemBusy, remoting.Overload)
 	}
-	topic, known := b.topics.Get(h.Topic)
 	forwarded := isForwardedDelivery(c.Request(), h)
 	if err := b.archive.CheckSend(h.Topic); err != nil && !forwarded {
 		return nil, b.putError(err)
@@ -234,6 +234,9 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 		BornTimestampMs: h.BornTimestampMs, BornHost: bornHost(c), StoreHost: b.storeHost,
 		ReconsumeTimes: h.ReconsumeTimes, Body: c.Request().Body,
 	}
+	if h.Topic == cfg.MsgTraceTopicName {
+		setTracedHost(&m, p.text)
+	}
 	if message.IsRetryTopic(h.Topic) {
 		dead, err := b.isDeadLetter(c, h)
 		if err != nil {
@@ -262,7 +265,7 @@ func (b *Broker) sendOne(ctx context.Context, c *remoting.Call, cfg *Config, h *
 		return nil, b.illegalMessage()
 	}
 	var uniqKey string
-	m.Properties, uniqKey = b.props.addTo(&p, cfg.TraceOn)
+	m.Properties, uniqKey = b.props.addTo(&p, isTraced(cfg, topic))
 	if p.liteTopic != "" {
 		if err := b.setLiteQueue(&m, p.liteTopic); err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 
 // TopicSettings configure topic creation and the system topics.
 type TopicSettings struct {
-	// Create a topic automatically when the first message is sent to it.
+	// Create a topic automatically when the first message is sent to it. `standalone` also creates a topic that a gRPC client uses.
 	AutoCreateTopicEnable bool `conf:"autoCreateTopicEnable,hot"`
 	// The maximum number of queues of an automatically created topic.
 	DefaultTopicQueueNums int32 `conf:"defaultTopicQueueNums,hot"`
@@ -26,7 +26,7 @@ type TopicSettings struct {
 	ClusterTopicEnable bool `conf:"clusterTopicEnable,static"`
 	// Allow clients to read and write the system topic named after the Broker.
 	BrokerTopicEnable bool `conf:"brokerTopicEnable,static"`
-	// Create a topic for the message traces of clients.
+	// Create the topic for message traces, and let Proxies record those of gRPC clients ([traces.md](traces.md)).
 	TraceTopicEnable bool `conf:"traceTopicEnable,static"`
 	// The name of the message trace topic.
 	MsgTraceTopicName string `conf:"msgTraceTopicName,static"`

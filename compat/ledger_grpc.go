@@ -16,6 +16,15 @@ var grpcLedger = []Entry{
 		"Each message needs its own ID and offset. In a batch, these messages would be rejected, or lose their delivery time or order.", nil},
 	{"grpc-transactions", "grpc", Deliberate, "A transaction ID encodes the position of its half message, so the transaction can be committed or rolled back at any time. The Java Proxy forgets the position after 30 seconds or a restart.", "A commit or rollback must not be lost.", nil},
 	{"grpc-groups", "grpc", Deliberate, "With autoCreateSubscriptionGroup, the first gRPC consumer creates its consumer group, as remoting consumers do. The Java Proxy rejects it.", "Programs written for Apache RocketMQ before 5.3.3, or for rocketd, rely on it.", nil},
+	{"grpc-first-use", "grpc", Deliberate, "With autoCreateTopicEnable, standalone creates a topic when a gRPC client that may send to it asks " +
+		"for its route. The topic is MIXED, and counts as FIFO for new consumer groups once it has a message group (the additional attribute " +
+		"message.group.seen). The Java Proxy creates no topics.",
+		"The official examples run without a preparing command, as those of the remoting clients do.", nil},
+	{"grpc-traces", "grpc", Deliberate, "With traceTopicEnable, the Proxy records the sends, transactions, deliveries and outcomes of gRPC clients " +
+		"in the trace topic, indexed by message ID (docs/traces.md). Receipt handles then have an additional field. A message of the trace topic " +
+		"takes its born host from the property __BORNHOST. The additional topic attribute message.trace=false acts as traceOn=false for one " +
+		"topic. The Java Proxy records no traces.",
+		"gRPC clients cannot write traces themselves.", nil},
 	{"grpc-receipts", "grpc", Deliberate, "After a change of the invisible time, the new receipt handle refers to its own checkpoint and to the message's commit log offset. With the Java Proxy in local mode, the acknowledged message is redelivered, and the wrong message goes to the dead-letter queue.", "See apache/rocketmq#9583.", nil},
 	{"grpc-acks", "grpc", Deliberate, "Messages acknowledged in one call become one request to the Broker, as with the Java Proxy's enableBatchAck, which is off by default. A receipt handle in that call for a message that is not in the queue is reported as acknowledged.", "It halves the CPU cost of receiving, and such a message cannot be redelivered anyway.", nil},
 	{"grpc-unread", "grpc", Deliberate, "Responses that clients have not read yet are limited to grpcMaxUnreadBytes in total. At the limit, calls are rejected and the connections that have been stalled longest are closed. The Java Proxy has no such key.", "Slow clients must not exhaust memory.", nil},

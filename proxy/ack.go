@@ -17,6 +17,7 @@ import (
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
+	"rocketd/proxy/internal/traces"
 )
 
 func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2.AckMessageResponse, error) {
@@ -34,6 +35,9 @@ func (s *Server) AckMessage(ctx context.Context, req *v2.AckMessageRequest) (*v2
 	errs, entries := s.acknowledgeAll(ctx, c, topic, group, req.Entries), make([]*v2.AckMessageResultEntry, len(req.Entries))
 	for i, e := range req.Entries {
 		entries[i] = &v2.AckMessageResultEntry{MessageId: e.GetMessageId(), ReceiptHandle: e.GetReceiptHandle(), Status: statusOf(errs[i])}
+		if errs[i] == nil {
+			s.traceOutcome(ctx, group, e, traces.Acknowledged)
+		}
 	}
 	combined := combinedStatus(entries)
 	if err := goAckError(ctx, combined); err != nil {
@@ -117,6 +121,9 @@ func (s *Server) changeInvisible(ctx context.Context, req *v2.ChangeInvisibleDur
 		}
 		return err
 	})
+	if err == nil && !req.GetSuspend() {
+		s.traceOutcome(ctx, group, req, traces.Postponed)
+	}
 	return handle, err
 }
 
@@ -150,6 +157,9 @@ func (s *Server) ForwardMessageToDeadLetterQueue(ctx context.Context, req *v2.Fo
 	if err == nil {
 		c := s.client(ctx)
 		err = s.withReceipt(c, req.GetReceiptHandle(), req.GetLiteTopic(), func(r *receipt) error { return s.forwardToDLQ(ctx, c, topic, group, r) })
+	}
+	if err == nil {
+		s.traceOutcome(ctx, group, req, traces.DeadLettered)
 	}
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: statusOf(err)}, nil
 }

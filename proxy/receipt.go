@@ -23,12 +23,16 @@ type receipt struct {
 	protocol.PopReceipt
 	logOffset int64  // commit log offset, or -1 if unknown
 	liteTopic string // if set, QueueID and Offset refer to this lite topic
+	trace     string // if set, the delivery is traced; see traces.Delivery
 }
 
 func (r receipt) String() string {
 	text := r.PopReceipt.String() + " " + strconv.FormatInt(r.logOffset, 10)
-	if r.liteTopic != "" { // not all clients repeat the lite topic in their requests; Java's Proxy ignores this field
+	if r.liteTopic != "" || r.trace != "" { // not all clients repeat the lite topic in their requests; Java's Proxy ignores this field
 		text += " " + url.PathEscape(r.liteTopic)
+	}
+	if r.trace != "" { // so that any Proxy can record the outcome
+		text += " " + r.trace
 	}
 	return text
 }
@@ -74,6 +78,9 @@ func (s *Server) parseReceipt(text string) (*receipt, error) {
 		if r.liteTopic, err = url.PathUnescape(parts[fields+1]); err != nil {
 			return nil, errReceipt
 		}
+	}
+	if len(parts) > fields+2 {
+		r.trace = parts[fields+2]
 	}
 	if err := s.checkNotExpired(r); err != nil {
 		return nil, err

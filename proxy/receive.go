@@ -53,6 +53,7 @@ type receiveCall struct {
 	push         bool // the client is a push consumer
 	renew        bool
 	lite         bool // the group consumes lite topics
+	traced       bool
 	recheck      recheck
 	active       context.Context // canceled when the client stops
 	bytes        int64           // size of the messages, counted as unread bytes of the connection
@@ -63,6 +64,7 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	r, messages, err := s.receive(ctx, req)
 	if err == nil {
 		defer callerOf(ctx).conn.Backlog.Add(-r.bytes)
+		r.startTraces(messages)
 	}
 	if err == nil && !r.hold(ctx, messages) {
 		messages, err = nil, errNoMessage
@@ -76,6 +78,9 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 	}
 	if err == nil {
 		err = awaitRejection(ctx, messages)
+	}
+	if err == nil && len(messages) > 0 {
+		r.traceDeliveries(ctx, messages)
 	}
 	if err != nil { // clients discard an incomplete response
 		// Large messages come last, because returning another one would also cancel their attempt in a lite topic.
@@ -170,6 +175,7 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest) (*r
 		return nil, nil, err
 	}
 	r.broker, r.masters = part.Broker, r.mastersFor(ctx, req, served)
+	r.traced = s.isTraced(part)
 	if _, terminated := c.consuming(); terminated && r.renew {
 		return nil, nil, rejectAfterPause(ctx, min(poll, terminatedPause), errNoMessage)
 	}
@@ -448,14 +454,14 @@ func (r *receiveCall) filter(ctx context.Context, found []delivery) []delivery {
 	}
 	clear(found[len(wanted):]) // stale entries would keep the response body in memory
 	if dropped != nil {
-		forDeliveries(dropped, func(m *delivery) { r.discard(ctx, m.receipt, r.matchesTags(&m.Message)) })
+		forDeliveries(dropped, func(m *delivery) { r.discard(ctx, m, r.matchesTags(&m.Message)) })
 	}
 	return wanted
 }
 
 // discard removes a popped message even if the call was canceled, or else an ordered queue would stay blocked.
-func (r *receiveCall) discard(ctx context.Context, popped receipt, toDLQ bool) {
-	s, c, topic, group := r.server, r.c, r.topic, r.group
+func (r *receiveCall) discard(ctx context.Context, m *delivery, toDLQ bool) {
+	s, c, topic, group, popped := r.server, r.c, r.topic, r.group, m.receipt
 	warn := func(err error) {
 		if err != nil {
 			s.Log.Warn().Err(err).Str("topic", topic).Str("group", group).
@@ -469,7 +475,7 @@ func (r *receiveCall) discard(ctx context.Context, popped receipt, toDLQ bool) {
 		ack(ctx)
 	} else if err := s.copyToDLQ(ctx, c, topic, group, &popped); err != nil {
 		warn(err)
-	} else if popped.isOrdered() {
+	} else if r.traceDeadLetter(ctx, m); popped.isOrdered() {
 		ack(ctx)
 	} else {
 		s.background(ctx, ack) // the call's other messages do not wait for a second fsync

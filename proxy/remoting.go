@@ -103,6 +103,9 @@ func (s *Server) RegisterMetrics(registry prometheus.Registerer) error {
 		mode = "local"
 	}
 	err := registry.Register(metrics.Value("rocketmq_proxy_up", "1 while the Proxy runs.", func() int { return 1 }, "proxy_mode", mode))
+	if err == nil {
+		err = registry.Register(s.traces.Metrics())
+	}
 	if err != nil || mode == "local" || s.relay == nil {
 		return err
 	}

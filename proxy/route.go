@@ -44,6 +44,11 @@ func (s *Server) route(ctx context.Context, req *v2.QueryRouteRequest) (queues [
 
 func (s *Server) topicRoute(ctx context.Context, topic string) ([]Place, error) {
 	route, err := s.Brokers.Route(ctx, topic, callerOf(ctx).ip())
+	if err == nil && len(route) == 0 && s.mayCreateTopic(ctx, topic) {
+		if err = s.Topics.Create(topic); err == nil {
+			route, err = s.Brokers.Route(ctx, topic, callerOf(ctx).ip())
+		}
+	}
 	return route, orNotFound(topic, len(route), err)
 }
 

@@ -26,6 +26,7 @@ type checkedMessage struct {
 	messageType v2.MessageType
 	batch       []checkedMessage // if set, the messages to send as one batch; Message is the first of them
 	queueOffset int64            // of a message in a batch, once it is stored
+	traceFromMs int64            // when the Proxy received the message; 0 if it is not traced
 }
 
 // orderKey returns the message group or lite topic, which selects the queue; "" if the message may go to any queue.
@@ -125,11 +126,15 @@ func (s *Server) checkSend(ctx context.Context, req *v2.SendMessageRequest) ([]P
 			return nil, nil, err
 		}
 	}
+	s.startSendTraces(topic, messages)
 	if topic, err = s.sendTargets(ctx, topic, messages); err != nil {
 		return nil, nil, err
 	}
 	if writableQueues(topic) == 0 {
 		return nil, nil, reject(v2.Code_FORBIDDEN, "no writable queue")
+	}
+	if err := s.noteMessageGroups(topic, messages); err != nil {
+		return nil, nil, err
 	}
 	return topic, messages, nil
 }
@@ -229,7 +234,7 @@ func (s *Server) send(ctx context.Context, c *client, part *Part, queue int32, m
 	if err != nil {
 		return nil, err
 	}
-	return sendEntry(part, &h, m, resp)
+	return s.sendEntry(ctx, part, &h, m, resp)
 }
 
 func (s *Server) sendHeader(part *Part, queue int32, m checkedMessage) protocol.SendHeader {
@@ -246,7 +251,7 @@ func (s *Server) sendHeader(part *Part, queue int32, m checkedMessage) protocol.
 }
 
 // sendEntry converts a Broker's response to a send.
-func sendEntry(part *Part, h *protocol.SendHeader, m checkedMessage, resp *protocol.Command) (*v2.SendResultEntry, error) {
+func (s *Server) sendEntry(ctx context.Context, part *Part, h *protocol.SendHeader, m checkedMessage, resp *protocol.Command) (*v2.SendResultEntry, error) {
 	entry := &v2.SendResultEntry{Status: sendStatus(resp)}
 	if _, stored := storedButNotDurable[resp.Code]; resp.Code != protocol.Success && !stored {
 		return entry, nil
@@ -256,6 +261,7 @@ func sendEntry(part *Part, h *protocol.SendHeader, m checkedMessage, resp *proto
 		return nil, err
 	}
 	setQueueOffsets(m.batch, sent.QueueOffset, resp)
+	s.traceSend(ctx, part, m, sent.MsgID, resp)
 	id := m.GetSystemProperties().GetMessageId()
 	entry.MessageId, entry.TransactionId, entry.Offset, entry.RecallHandle = id, id, sent.QueueOffset, sent.RecallHandle
 	if h.SysFlag&message.TranPrepared != 0 {
@@ -344,5 +350,8 @@ func (s *Server) recall(ctx context.Context, req *v2.RecallMessageRequest) (stri
 		return "", err
 	}
 	recalled, err := decodeHeader[protocol.RecallMessageResult](resp)
+	if err == nil {
+		s.traceRecall(ctx, &topic[0], recalled.MsgID)
+	}
 	return recalled.MsgID, err
 }

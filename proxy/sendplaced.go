@@ -125,7 +125,7 @@ func (s *Server) sendPlaced(ctx context.Context, c *client, topic []Part, m chec
 		case wait == nil && err != nil:
 			return nil, err
 		case wait == nil:
-			return sendEntry(part, &h, m, resp)
+			return s.sendEntry(ctx, part, &h, m, resp)
 		case errors.Is(wait, errRedirected):
 			continue
 		case mayMove && s.hasHealthyBroker(topic) && (err != nil || resp.Code != protocol.PlacementChanged || wall.Since(began) >= changeTime):

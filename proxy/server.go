@@ -33,6 +33,7 @@ import (
 	"rocketd/internal/model/diagnostics"
 	"rocketd/proxy/internal/backend"
 	"rocketd/proxy/internal/relay"
+	"rocketd/proxy/internal/traces"
 	"rocketd/proxy/internal/transport"
 	"rocketd/proxy/internal/watch"
 )
@@ -47,6 +48,10 @@ type Deps struct {
 	// OnRejected receives the sends and receives that the Proxy rejects itself as denied or invalid. It may be nil. A
 	// rocketd Broker does not need it: an embedded Proxy shares its record of rejections.
 	OnRejected func(topic, group string, denied bool, reason string)
+
+	// Topics changes the topics of the Broker in this process. It may be nil.
+	Topics Topics
+	Traces TraceSettings
 }
 
 // Server is the gRPC server of the Proxy. Serve it only with Run: its handlers rely on its interceptors.
@@ -61,6 +66,7 @@ type Server struct {
 	transport     *transport.Transport
 	relay         *relay.Server // for remoting clients; may be nil
 	rejections    *diagnostics.Recorder
+	traces        *traces.Recorder
 
 	sends, receives roundRobin
 	placements      placements
@@ -124,6 +130,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.delayLevels, _ = cfg.delayLevels() // Validate has reported the error
 	s.decompressions = semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0)))
 	s.rejections = s.newRecorder()
+	s.traces = s.newTraces()
 	s.relay = s.newRelay(limiter)
 	s.transport = transport.New(transport.Config{
 		TLS: tls, Limiter: limiter, MaxUnreadBytes: cfg.MaxUnreadBytes, MaxRequestBytes: int64(cfg.maxBodyBytes() + requestOverhead),
@@ -173,6 +180,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	if cluster, ok := s.Brokers.(*Cluster); ok {
 		g.Go(stageRenewal, "rejections", func(ctx context.Context) error { return s.reportToBrokers(ctx, cluster.backend) })
 	}
+	g.Go(stageRenewal, "traces", s.traces.Run)
 	g.Go(stageRenewal, "connections", s.transport.Run)
 	return errors.Join(g.Wait(), s.Brokers.Close())
 }

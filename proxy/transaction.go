@@ -81,5 +81,8 @@ func (s *Server) endTransaction(ctx context.Context, req *v2.EndTransactionReque
 	if failed, ok := errors.AsType[*protocol.Error](err); ok && (failed.Code == protocol.FlushDiskTimeout || failed.Code == protocol.FlushSlaveTimeout) {
 		return errors.New("the commit or rollback is stored, but was not flushed or replicated in time: it may take effect, and a retry is safe")
 	}
+	if err == nil {
+		s.traceTransaction(ctx, topic, t, req)
+	}
 	return err
 }

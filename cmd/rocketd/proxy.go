@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
+	"rocketd/broker"
 	"rocketd/internal/base/certs"
 	"rocketd/internal/base/run"
 	"rocketd/internal/monitoring/web"
@@ -200,7 +201,14 @@ func (p *process) startLocalProxy(g *run.Group, b brokerServer, w *web.Server, o
 		cfg.RemotingListenPort = 0 // leave the default 8080 free for the developer's own application
 	}
 	brokers := proxy.Own(b, b.Config().TLSClient(p.log), p.log)
-	err = p.startProxy(g, cfg, proxy.Deps{Brokers: brokers, Guard: b.Guard}, w, strings.Trim(b.Config().BindAddress, "[]"), b.Ready())
+	deps := proxy.Deps{Brokers: brokers, Guard: b.Guard}
+	if b.Config().TraceTopicEnable {
+		deps.Traces = proxy.TraceSettings{Topic: b.Config().MsgTraceTopicName, Region: b.Config().RegionID}
+	}
+	if single, ok := b.(*broker.Broker); ok {
+		deps.Topics = broker.FirstUse{Broker: single, Creates: o.standalone != nil}
+	}
+	err = p.startProxy(g, cfg, deps, w, strings.Trim(b.Config().BindAddress, "[]"), b.Ready())
 	if err == nil || o.proxy != proxyIfPortFree {
 		return err
 	}

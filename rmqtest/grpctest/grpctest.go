@@ -38,7 +38,11 @@ func Serve(t testing.TB, srv *rmqtest.Server) (endpoint string) {
 	cfg.EnableTopicMessageTypeCheck = false // CreateTopic sets no message type
 	parts := testparts.Of(srv)
 	cfg.ConnLimiter = parts.Broker.Config().ConnLimiter
-	server, err := proxy.New(cfg, proxy.Deps{Brokers: proxy.Own(parts.Broker, nil, parts.Log), Guard: parts.Broker.Guard, Clock: parts.Clock, Log: parts.Log})
+	deps := proxy.Deps{Brokers: proxy.Own(parts.Broker, nil, parts.Log), Guard: parts.Broker.Guard, Clock: parts.Clock, Log: parts.Log}
+	if keys := parts.Broker.Config(); keys.TraceTopicEnable {
+		deps.Traces = proxy.TraceSettings{Topic: keys.MsgTraceTopicName, Region: keys.RegionID}
+	}
+	server, err := proxy.New(cfg, deps)
 	if err != nil {
 		t.Fatalf("grpctest: %v", err)
 	}

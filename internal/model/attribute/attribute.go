@@ -34,6 +34,8 @@ const (
 	DedupWindow   = "duplicate.window.seconds"
 	ExpireAfter   = "expire.after.seconds"
 	GroupFailover = "message.group.failover"
+	GroupSeen     = "message.group.seen"
+	Trace         = "message.trace"
 
 	MaxDedupWindowSeconds = 3600
 	MaxExpireAfterSeconds = math.MaxInt32
@@ -56,7 +58,7 @@ type Schema map[string]rule
 // Fixed returns the default of an attribute that can be set only at creation, and "" for any other.
 func (s Schema) Fixed(key string) string { return s[key].fixed }
 
-// Topic has the topic attributes of Apache RocketMQ, and DedupWindow, ExpireAfter and GroupFailover.
+// Topic has the topic attributes of Apache RocketMQ, and DedupWindow, ExpireAfter, GroupFailover, GroupSeen and Trace.
 var Topic = Schema{
 	QueueType:               {fixed: SimpleQueue, values: []string{SimpleQueue, BatchQueue}},
 	CleanupPolicy:           {fixed: "DELETE", values: []string{"DELETE", Compaction}},
@@ -65,6 +67,8 @@ var Topic = Schema{
 	DedupWindow:             {number: true, min: 0, max: MaxDedupWindowSeconds},
 	ExpireAfter:             {number: true, min: 0, max: MaxExpireAfterSeconds},
 	GroupFailover:           {boolean: true},
+	GroupSeen:               {boolean: true},
+	Trace:                   {boolean: true},
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 
