@@ -47,6 +47,7 @@ func (rq *request) tracer() *messagetrack.Tracer {
 
 func (rq *request) traceTable(trace messagetrack.Trace) section {
 	s := section{Title: i18n.T("Message trace"), Columns: []column{textColumn(i18n.T("Time")), textColumn(i18n.T("Source")), textColumn(i18n.T("Event"))}}
+	s.Lead = trace.Advice
 	source := func(group, other string) cell {
 		if group != "" {
 			return groupLink(group)
@@ -145,6 +146,9 @@ func (rq *request) trace() (*page, error) {
 	} else if len(answer.Traces) == 1 {
 		m := answer.Traces[0].Message
 		s = rq.traceTable(answer.Traces[0])
+		if s.Lead != nil {
+			p.notice(doctor.OK, s.Lead)
+		}
 		s.Lead, s.Links = placeOf(m), []cell{messageLink(m)}
 	}
 	p.add(s)

@@ -160,7 +160,7 @@ var keptKeys = []string{
 	"brokerIP2", "haListenPort", "inSyncReplicas", "haMaxGapNotInSync", "messageDelayLevel", "msgTraceTopicName", "recallMessageEnable", "useServerSideResetOffset",
 	"autoCreateSubscriptionGroup", "enableLmq", "enableMultiDispatch", "messageStorePlugIn", "enableControllerMode", "controllerAddr", "enableDLegerCommitLog",
 	"maxTransferCountOnMessageInMemory", "autoCreateTopicEnable", "messageIndexEnable", "traceOn", "archiveReservedTime", "archiveUnconsumedTime",
-	"allAckInSyncStateSet", "minInSyncReplicas", "coldDataFlowControlEnable", "cleanFileForciblyEnable",
+	"allAckInSyncStateSet", "minInSyncReplicas", "coldDataFlowControlEnable", "cleanFileForciblyEnable", "traceTopicEnable",
 }
 
 func (l *collector) queryBroker(b *Broker) error {

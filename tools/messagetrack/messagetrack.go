@@ -59,6 +59,7 @@ type Trace struct {
 	Topic    string               // the topic that the producer sent to
 	Events   []Event              // the send, and then the others by time
 	Outcomes []Outcome            // one for each consumer group, or one without a group
+	Advice   any                  // a phrase that says how to get more events, or nil
 
 	first *adminclient.Message // its oldest record
 }

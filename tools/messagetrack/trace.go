@@ -126,6 +126,7 @@ func (t *Tracer) trace(o origin, group string) Trace {
 	if held := h.waitingFor(h.topic); len(held) > 0 && byStoreTime(held[0], m) < 0 {
 		trace.first = held[0]
 	}
+	trace.Advice = t.traceAdvice(h)
 	adminclient.Each(groups, func(i int, g *groupTrace) {
 		trace.Outcomes[i] = g.outcome()
 		trace.Outcomes[i].Group = g.name
@@ -149,25 +150,6 @@ func (t *Tracer) trace(o origin, group string) Trace {
 // waitingFor returns the held records that are destined for one of the topics.
 func (h *history) waitingFor(topics ...string) []*adminclient.Message {
 	return slices.DeleteFunc(slices.Clone(h.held), func(m *adminclient.Message) bool { return !slices.Contains(topics, RealTopic(m)) })
-}
-
-// clientReports returns what clients with tracing enabled have reported about a message.
-func (t *Tracer) clientReports(m *adminclient.Message) (events []adminclient.TraceEvent) {
-	const maxReportBytes = 1 << 20
-	topic := cmp.Or(t.Cluster.Serving(m.Holder.Name).Config["msgTraceTopicName"], message.TraceTopic)
-	if !t.mayRead(topic) {
-		return nil
-	}
-	reports, _ := t.recordsWithBodies(topic, adminclient.IndexedKeys, m.ID())
-	for _, report := range reports {
-		t.Decompress(report, maxReportBytes)
-		for _, e := range first(maxListed, report.TraceOf(m.ID())) {
-			e.TimeMs, e.Group = cmp.Or(e.TimeMs, report.StoreTimestampMs), strings.Clone(i18n.Shorten(e.Group, message.MaxRetryTopicBytes))
-			events = append(events, e)
-		}
-		report.Body = nil
-	}
-	return events
 }
 
 // events returns the send, and the events that do not depend on a group's retries and offsets.
@@ -209,21 +191,7 @@ func (t *Tracer) events(h *history) []Event {
 			add(other, doctor.OK, i18n.T("a message with the same ID was stored at {1}", Position(other)))
 		}
 	}
-	for _, e := range h.reported {
-		event := Event{Ms: e.TimeMs, Group: e.Group, What: i18n.T("consumed at {1} in {2} ms", e.ClientHost, e.CostMs)}
-		switch {
-		case e.Type == "Pub":
-			events[0].What = i18n.T("sent by {1} in {2} ms", e.Group, e.CostMs)
-			continue
-		case !e.Success:
-			event.What, event.Level = i18n.T("failed at {1} after {2} ms", e.ClientHost, e.CostMs), doctor.Warning
-		}
-		if e.Group == "" {
-			event.Source = e.ClientHost
-		}
-		events = append(events, event)
-	}
-	return events
+	return addReported(events, h.reported)
 }
 
 // storeNote says how many slaves have a record, and whether the Broker may have dropped duplicates of it.

@@ -112,6 +112,9 @@ func (s *session) diagnoseMessage(o parsedOptions, limits doctor.Thresholds) err
 		for _, trace := range answer.Traces {
 			result.Messages = append(result.Messages, s.printTrace(trace, text))
 		}
+		if i := slices.IndexFunc(answer.Traces, func(t messagetrack.Trace) bool { return t.Advice != nil }); i >= 0 && s.json == nil {
+			s.printf("%s\n", text(answer.Traces[i].Advice))
+		}
 	}
 	if answer.Missing != nil {
 		result.NotFound, s.failed = new(s.printOutcome(*answer.Missing, text)), true
