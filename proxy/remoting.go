@@ -95,7 +95,7 @@ func (s *Server) checkRelayedSend(ctx context.Context, topic, properties string)
 	return nil
 }
 
-// RegisterMetrics registers rocketmq_proxy_up and, in cluster mode, the metrics of remoting clients. In local mode the
+// RegisterMetrics registers rocketmq_proxy_up, the trace counters and, in cluster mode, the metrics of remoting clients. In local mode the
 // Broker has metrics of the same names, which include the relayed requests. Java: ProxyMetricsManager.
 func (s *Server) RegisterMetrics(registry prometheus.Registerer) error {
 	mode := "cluster"

@@ -26,6 +26,7 @@ import (
 	"rocketd/conformance/bench/startbench"
 	"rocketd/conformance/bench/storebench"
 	"rocketd/conformance/bench/topicbench"
+	"rocketd/conformance/bench/tracebench"
 	"rocketd/conformance/bench/versus"
 	"rocketd/conformance/target"
 )
@@ -55,6 +56,7 @@ var benchmarks = []benchmark{
 	{"disks", "slow replicas and cold backlogs on simulated cloud volumes, compared with Apache RocketMQ and Kafka; needs root", diskbench.Main, nil},
 	{"sql", "SQL92 filtering, compared with Apache RocketMQ", sqlbench.Main, nil},
 	{"lite", "lite topics, compared with Apache RocketMQ", litebench.Main, nil},
+	{"traces", "CPU cost of message traces for gRPC clients", tracebench.Main, nil},
 	{"topics", "cost of one more topic or consumer group among 1,000 to 100,000", topicbench.Main, nil},
 	{"ha", "master-slave replication, compared with Apache RocketMQ", habench.Main, nil},
 	{"failover", "failover time, replicated sends and client pauses, compared with Apache RocketMQ", failoverbench.Main, nil},
