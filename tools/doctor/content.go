@@ -80,7 +80,7 @@ func emptyBodies(_ *Snapshot, t *sample) *Finding {
 func (m *sampled) isLate() bool { return millis(m.StoreTimestampMs-m.BornTimestampMs) > maxClockSkew }
 
 func slowCommits(_ *Snapshot, t *sample) *Finding {
-	slow := where(t.messages, func(m *sampled) bool { return m.transactional() && m.isLate() })
+	slow := where(t.messages, func(m *sampled) bool { return m.transactional() && m.isLate() && !m.committedAsAnnounced() })
 	return t.note(slow, i18n.T("transactions are committed {1} after their send", millis(medianTransitMs(slow))), commitSooner)
 }
 

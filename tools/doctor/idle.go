@@ -51,7 +51,7 @@ func topicIdle(s *Snapshot, t *Topic) *Finding {
 	var producers i18n.Phrase
 	switch vip, closed := b.explainVIP(); {
 	case in.halfMessages[t.Name] > 0:
-		producers, f.Remedy = i18n.T("{1} half {1|message waits|messages wait} for a commit.", in.halfMessages[t.Name]), commitSooner
+		producers = i18n.T("{1} half {1|message waits|messages wait} for a commit.", in.halfMessages[t.Name])
 	case in.producers == nil:
 		return f
 	case in.producers[t.Name] && b.consume.types[t.Name] != "MIXED":

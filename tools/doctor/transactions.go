@@ -8,8 +8,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 
 	"rocketd/internal/model/diagnostics"
+	"rocketd/protocol/message"
 	"rocketd/tools/i18n"
 )
 
@@ -117,6 +119,14 @@ func commitsOverChecks(_ *Snapshot, a Discards) *Finding {
 }
 
 var commitSooner = i18n.T("Finish the local transaction sooner, and return COMMIT_MESSAGE from it.")
+
+// committedAsAnnounced reports whether a transaction has ended within the time for which its producer has postponed the first check.
+// Flink's sink does that, and commits at its next checkpoint.
+func (m *sampled) committedAsAnnounced() bool {
+	text, _ := m.Property(message.PropCheckImmunity)
+	seconds, err := strconv.ParseInt(text, 10, 64)
+	return err == nil && (m.StoreTimestampMs-m.BornTimestampMs)/1000 < seconds
+}
 
 func transactionOutcomes(s *Snapshot, t diagnostics.Transactions) *Finding {
 	mostly := func(n int64) bool { return n >= minFailures && 100*n >= int64(s.limits.FailurePercent)*t.Decided() }

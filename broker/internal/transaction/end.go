@@ -30,6 +30,7 @@ func (s *Service) Rollback(half *message.Message) error {
 // as the response to a check. The Go, C#, C++ and older Java gRPC clients never do, but only a check gives them the offsets of a copy.
 // After a *store.Healing nothing has changed, and the call must be repeated.
 func (s *Service) End(half *message.Message, commit, fromCheck bool) (diagnostics.TransactionResult, error) {
+	inSlowQueue := half.QueueID == message.SlowHalfQueue
 	if source, err := s.sourceOf(half); err != nil {
 		return diagnostics.TransactionResult{}, err
 	} else if source != nil {
@@ -61,6 +62,9 @@ func (s *Service) End(half *message.Message, commit, fromCheck bool) (diagnostic
 	copied, old := len(t.offsets) > 1 || t.isSlow, half.PhyOffset < s.start
 	// If the transaction has been checked, a rollback may still be in transit.
 	result.MustBeDurable = commit && (passed || (!result.FromCheck && (copied || old)))
+	if commit && !inSlowQueue && half.QueueOffset == t.offsets[0] {
+		result.FromCheck = false // a check names a copy. Flink's sink marks every commit as the response to one
+	}
 
 	switch {
 	case t.state.final():
