@@ -20,10 +20,6 @@ var limitations = []limitation{
 		"The Broker stores this client's batch as one message.",
 		"Broker 会把该客户端的整批消息存为一条。",
 	}},
-	{"tls_grpc-node", text{
-		"Node.js 26 rejects an IP address as the TLS server name.",
-		"Node.js 26 不接受以 IP 地址作为 TLS 服务器名。",
-	}},
 	{"rolling-txn_grpc-rust", text{
 		"If its commit fails during the restart, this client gets no check, because it does not reopen its Telemetry stream.",
 		"如果提交在重启期间失败，该客户端收不到回查，因为它不会重新打开 Telemetry 流。",

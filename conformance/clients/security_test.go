@@ -5,14 +5,17 @@
 package clients
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"rocketd/conformance/drivers"
 	"rocketd/conformance/target"
@@ -23,17 +26,27 @@ import (
 
 var superUser = remoting.Credentials{AccessKey: "admin-key", SecretKey: "admin-secret"}
 
-// certificate has the files of a self-signed certificate for 127.0.0.1. The Python and Node.js clients verify it.
+// tlsHost is the address of the servers that require TLS. Node.js rejects an IP address as the TLS server name.
+const tlsHost = "localhost"
+
+// certificate has the files of a self-signed certificate for tlsHost. The Python and Node.js clients verify it.
 type certificate struct{ certFile, keyFile string }
 
 func writeCertificate(dir string) (certificate, error) {
-	source := httptest.NewTLSServer(nil)
-	defer source.Close()
 	c := certificate{filepath.Join(dir, "server.pem"), filepath.Join(dir, "server.key")}
-	key, err := x509.MarshalPKCS8PrivateKey(source.TLS.Certificates[0].PrivateKey)
-	return c, errors.Join(err,
-		os.WriteFile(c.certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw}), 0o600),
-		os.WriteFile(c.keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		return c, err
+	}
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: tlsHost}, DNSNames: []string{tlsHost}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		IsCA: true, BasicConstraintsValid: true,
+	}
+	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	return c, errors.Join(certErr, keyErr,
+		os.WriteFile(c.certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o600),
+		os.WriteFile(c.keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
 
 func (d *deployment) tlsKeys() fields {

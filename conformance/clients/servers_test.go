@@ -122,6 +122,9 @@ func (d *deployment) start(paths map[path]bool) (err error) {
 func (d *deployment) newServer(role string) (*server, error) {
 	port, err := target.FreePort()
 	s := &server{role: role, host: "127.0.0.1", port: port, home: filepath.Join(d.home, fmt.Sprint(role, "-", len(d.all)))}
+	if d.tls {
+		s.host = tlsHost
+	}
 	d.all = append(d.all, s)
 	return s, errors.Join(err, os.MkdirAll(s.home, 0o755))
 }
