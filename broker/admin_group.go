@@ -56,6 +56,9 @@ func (b *Broker) putGroups(cfgs []*protocol.GroupConfig) error {
 		if err != nil {
 			return err
 		}
+		if attribute.Broadcasts(attributes) && attributes["lite.bind.topic"] != "" {
+			return protocol.Errorf(protocol.InvalidParameter, "the group %s cannot have both consume.mode=broadcast and lite.bind.topic", cfg.GroupName)
+		}
 		cfg.Attributes = attributes
 	}
 	if err := b.positions.PutGroups(cfgs); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"rocketd/broker/internal/accounting"
+	"rocketd/broker/internal/broadcast"
 	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/longpoll"
@@ -41,6 +42,7 @@ type offsetAdmin struct {
 	offsets    *metadata.Offsets
 	positions  *offsetreset.Tracker
 	lite       *lite.Service
+	broadcasts *broadcast.Service
 	parked     *longpoll.Table
 	consumers  *clients.Consumers
 	accounting *accounting.Service
@@ -51,6 +53,7 @@ func (b *Broker) newOffsetAdmin() *offsetAdmin {
 		config: b.Config, store: b.Store, topics: b.topics, groups: b.groups, log: b.log,
 		acceptsWrites: b.replication.AcceptsWrites, unsubscribed: b.monitor.Unsubscribed, commit: b.commitForAdmin,
 		offsets: b.offsets, positions: b.positions, lite: b.lite, parked: b.parked, consumers: b.clients.Consumers, accounting: b.accounting,
+		broadcasts: b.pops.broadcasts,
 	}
 }
 

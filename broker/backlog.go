@@ -44,7 +44,7 @@ func (c *Config) applyReservedTime() {
 func newBacklog(b *Broker) *backlog.Service {
 	return backlog.New(backlog.Deps{
 		Clock: b.clock, Log: b.log, Store: b.Store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
-		Pops: func() *pop.Service { return b.pops }, IsSystemTopic: b.keptWithoutTopic,
+		Pops: func() *pop.Service { return b.pops.Service }, IsSystemTopic: b.keptWithoutTopic,
 		WaitingBefore: func(end int64) string { return describeWaiting(b, end) }, MoveWaiting: func() { moveWaiting(b) },
 		IsIgnored: func(group string) bool {
 			if name, ok := strings.CutSuffix(group, offsetreset.BroadcastSuffix); ok { // nothing removes these when a group stops broadcasting

@@ -39,6 +39,8 @@ func (b *Broker) newPositions(clientsFile *jsontable.File) *offsetreset.Tracker 
 				IdleTTL:         time.Duration(cfg.BroadcastOffsetExpireMaxSecond) * time.Second,
 			}
 		},
+		PoppedOffsets: func(group, topic string) map[int32]int64 { return b.pops.broadcasts.Slowest(group, topic) },
+
 		Log: b.log, BrokerName: b.cfg.Load().BrokerName, NameServers: b.registrar, Call: b.cluster.Call,
 		SaveOffsets: func() error {
 			b.replication.ReplicateOffsets()

@@ -37,7 +37,6 @@ import (
 	"rocketd/broker/internal/namespaces"
 	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/ordering"
-	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/ratelimit"
 	"rocketd/broker/internal/registrar"
 	"rocketd/broker/internal/replication"
@@ -137,7 +136,7 @@ type Broker struct {
 	levels      delayLevels
 	timer       *delay.Timer // nil if timerWheelEnable=false
 
-	pops         *pop.Service
+	pops         popServices
 	lite         *lite.Service
 	ordering     *ordering.Service
 	transactions *transaction.Service
@@ -265,7 +264,7 @@ func newInEpoch(cfg Config, deps Deps, epoch *replication.Epoch) (*Broker, error
 		Store: b.Store, Committed: b.offsets.Query, Publish: b.replication.PublishLeases, Clock: b.clock, Log: b.log,
 	})
 	b.ordering = newOrdering(b, &cfg)
-	b.pops = b.newPops(&cfg)
+	b.pops = newPopServices(b, &cfg)
 	b.lite = b.newLite(&cfg)
 	b.lifecycle.tables = b.listTables(&cfg)
 	b.dedup = b.newDedup(&cfg)

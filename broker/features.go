@@ -33,7 +33,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	out := deliveries{countedStore: countedStore{unconfirmedStore{b.store}, b.stats, true}, topics: b.topics, pops: b.pops, masterIsRocketd: b.replication.MasterIsRocketd,
+	out := deliveries{countedStore: countedStore{unconfirmedStore{b.store}, b.stats, true}, topics: b.topics, pops: b.pops.Service, masterIsRocketd: b.replication.MasterIsRocketd,
 		follows: b.replication.Follows, discard: b.accounting.Discard}
 	if !b.replication.AcceptsWrites() {
 		out.forward = func(m *message.Message) error { return b.cluster.ForwardDue(m, int64(cfg.TimerPrecisionMs)) }
@@ -62,6 +62,7 @@ func (b *Broker) openFeatures(cfg *Config) error {
 		{Name: "scale-out", Master: b.positions.RunScaleOutRetries},
 		{Name: "lite deliveries", Master: b.lite.RunExpiry,
 			Leases: &replication.Leases{Snapshot: b.lite.Snapshot, Apply: b.lite.Apply}, Forget: byScan(b.lite.ForgetIf), Lead: b.lite.Reset},
+		broadcastFeature(b.pops.broadcasts),
 		{Name: "queue locks", Leases: &replication.Leases{Snapshot: b.clients.Locks.Snapshot, Apply: b.clients.Locks.Apply}},
 		{Name: "subscriptions", Recover: b.subscriptions.Restore, Lead: b.subscriptions.Restore, Master: b.subscriptions.Run},
 		{Name: "set-aside queues", Forget: b.subscriptions.ForgetAside},

@@ -379,6 +379,9 @@ func (b *Broker) checkPull(c *remoting.Call, cfg *Config, h *protocol.PullHeader
 		return nil, nil, b.rejectPull(h, forbidden(c, failure.ConsumeDisabled, "subscription group no permission, %s", h.ConsumerGroup),
 			"mqadmin updateSubGroup --keep -s true lets the group consume")
 	}
+	if err := checkPullMode(b, c, h, group); err != nil {
+		return nil, nil, err
+	}
 	topic, ok := b.topics.Get(h.Topic)
 	if !ok {
 		return nil, nil, rpc.TopicNotExist(h.Topic)

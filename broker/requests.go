@@ -117,6 +117,7 @@ func (b *Broker) requests() *remoting.Mux {
 	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
+	broadcastRequests(m, b)
 	orderingRequests(m, b.lanes, b.ordering)
 	redriveRequests(m, b)
 	b.electionRequests(m, b.lanes)

@@ -24,7 +24,7 @@ import (
 
 func (a *offsetAdmin) resetOffset(_ context.Context, c *remoting.Call, h *protocol.ResetOffsetHeader) (*protocol.Empty, error) {
 	reset := a.resetOnClients
-	if a.config().UseServerSideResetOffset || a.lite.Parent(h.Group) != "" { // lite consumers keep no offsets
+	if a.config().UseServerSideResetOffset || a.lite.Parent(h.Group) != "" || a.broadcasts.Declared(h.Group) { // gRPC consumers keep no offsets
 		reset = a.resetOnBroker
 	}
 	table, err := reset(c, h)
@@ -48,6 +48,9 @@ func (a *offsetAdmin) resetOnBroker(c *remoting.Call, h *protocol.ResetOffsetHea
 	}
 	offsets, err := a.resetTargets(h, topic)
 	if err != nil {
+		return nil, err
+	}
+	if err := a.broadcasts.Reset(h.Group, h.Topic, offsets, h.MovesOnlyBack()); err != nil {
 		return nil, err
 	}
 	if isLite, err := a.lite.ResetOffsets(h, offsets); err != nil {

@@ -146,7 +146,7 @@ func (s *Server) setInvisibleTime(ctx context.Context, c *client, topic, group s
 	}
 	next := *r
 	next.PopTimeMs, next.InvisibleMs, next.ReviveQueue = changed.PopTimeMs, changed.InvisibleMs, changed.ReviveQueue
-	if next.ReviveQueue != protocol.OrderedReviveQueue {
+	if next.ReviveQueue != protocol.OrderedReviveQueue && next.ReviveQueue != protocol.BroadcastReviveQueue {
 		next.StartOffset = r.Offset // the message now has its own checkpoint
 	}
 	return &next, nil

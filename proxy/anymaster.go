@@ -64,7 +64,7 @@ func (r *receiveCall) popFromAny(ctx context.Context, poll time.Duration, pop po
 		Topic: r.topic, Group: r.group, ExpressionType: r.sub.ExpressionType, Expression: r.sub.SubString, Masters: r.masters,
 		User: r.c.user, Namespace: scopeIn(ctx).namespace,
 	}
-	if r.lite {
+	if r.lite || r.c.modes.anyBroadcasts() {
 		key.LiteClient = r.c.name
 	}
 	named := !r.lite && slices.Contains(r.masters, r.broker) // a lite consumer always names the first Broker
@@ -141,6 +141,9 @@ func (r *receiveCall) notify(ctx context.Context, broker string, poll time.Durat
 		group, err := r.server.Brokers.Group(ctx, r.group, broker)
 		if err != nil {
 			return watch.Notification{Err: err}
+		}
+		if r.c.modes.anyBroadcasts() {
+			h.ClientID = r.c.name
 		}
 		h.ExpressionType, h.Expression, h.Order = r.sub.ExpressionType, r.sub.SubString, &group.ConsumeMessageOrderly
 	}

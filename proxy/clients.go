@@ -138,6 +138,7 @@ type client struct {
 	user    string
 	pending pendingCommands
 	lite    lite.Subscription
+	modes   consumeModes
 
 	namespaceHeader string // part of the clientKey
 	isConsumer      atomic.Bool

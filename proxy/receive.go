@@ -244,7 +244,7 @@ func (r *receiveCall) pop(ctx context.Context, req *v2.ReceiveMessageRequest, gr
 		return r.popLite(ctx, req, group, invisibleMs, poll)
 	}
 	if r.masters == nil {
-		return r.popFromBroker(ctx, req, group, invisibleMs, poll)
+		return r.popByMode(ctx, req, group, invisibleMs, poll)
 	}
 	return r.popFromAny(ctx, poll, func(ctx context.Context, r *receiveCall, poll time.Duration) (*protocol.Command, error) {
 		group, err := r.server.Brokers.Group(ctx, r.group, r.broker) // each Broker has its own configuration
@@ -252,7 +252,7 @@ func (r *receiveCall) pop(ctx context.Context, req *v2.ReceiveMessageRequest, gr
 			return nil, err
 		}
 		r.maxAttempts = maxAttempts(group)
-		return r.popFromBroker(ctx, req, group, invisibleMs, poll)
+		return r.popByMode(ctx, req, group, invisibleMs, poll)
 	})
 }
 

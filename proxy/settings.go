@@ -31,7 +31,7 @@ func (s *Server) applySettings(ctx context.Context, c *client, requested *v2.Set
 	c, topics := s.register(c), topicsOf(requested)
 	running := c.restart(out)
 	c.isConsumer.Store(requested.GetSubscription() != nil)
-	settings, err := s.effectiveSettings(ctx, requested)
+	settings, err := s.effectiveSettings(ctx, c, requested)
 	if err != nil {
 		return err
 	}
@@ -153,6 +153,9 @@ func topicsOf(settings *v2.Settings) (topics []string) {
 // unreachable Broker does not block the client.
 func (s *Server) sendHeartbeat(ctx context.Context, c *client, topics []string, beat []byte) error {
 	beat, err := s.withoutForeignTopics(ctx, c, topics, beat)
+	if err == nil {
+		beat, err = c.withMessageModel(beat)
+	}
 	if err != nil {
 		return err
 	}
@@ -189,7 +192,7 @@ func (s *Server) sendHeartbeat(ctx context.Context, c *client, topics []string, 
 }
 
 // effectiveSettings completes a client's settings with the server's limits and the consumer group's configuration.
-func (s *Server) effectiveSettings(ctx context.Context, requested *v2.Settings) (*v2.Settings, error) {
+func (s *Server) effectiveSettings(ctx context.Context, c *client, requested *v2.Settings) (*v2.Settings, error) {
 	settings := proto.Clone(requested).(*v2.Settings)
 	settings.Metric = &v2.Metric{}
 	if p := settings.GetPublishing(); p != nil {
@@ -211,7 +214,8 @@ func (s *Server) effectiveSettings(ctx context.Context, requested *v2.Settings) 
 			return nil, err
 		}
 	}
-	sub.Fifo = &group.ConsumeMessageOrderly
+	broadcasts := c.startBroadcasts(ctx, requested, group)
+	sub.Fifo = new(group.ConsumeMessageOrderly || (broadcasts && requested.GetClientType() == v2.ClientType_PUSH_CONSUMER))
 	sub.ReceiveBatchSize = &s.cfg.PollBatchSize
 	sub.LongPollingTimeout = duration(s.cfg.MaxPollMs)
 	sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = new(liteQuota(group)), new(s.cfg.maxLiteTopicBytes())

@@ -26,7 +26,7 @@ const (
 
 var codesOf = map[Request][]int32{
 	Sends: {protocol.SendMessage, protocol.SendMessageV2, protocol.SendBatchMessage},
-	Pulls: {protocol.PullMessage, protocol.LitePullMessage, protocol.PopMessage, protocol.PopLiteMessage},
+	Pulls: {protocol.PullMessage, protocol.LitePullMessage, protocol.PopMessage, protocol.PopLiteMessage, protocol.PopBroadcast},
 }
 
 func (r Request) covers(code int32) bool {

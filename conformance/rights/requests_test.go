@@ -38,6 +38,7 @@ var notInJava = []request{
 	{protocol.GetPlacement, "topic=T", "", "Topic:T Pub", ""},
 	{protocol.SyncPlacement, "step=status brokerName=broker-a topic=T", "", "Cluster: Update", ""},
 	{protocol.ReleaseBroker, "brokerName=broker-b", "", "Cluster: Update", ""},
+	{protocol.PopBroadcast, "clientId=c consumerGroup=G topic=T", "", "Topic:T Sub, Group:G Sub", ""},
 	{protocol.GetOrderRisks, "", "", "Cluster: Get", ""},
 	{protocol.GetDeadLetters, "group=G", "{}", "Group:G Sub|Get", ""},
 	{protocol.RedriveDeadLetters, "group=G", "{}", "Group:G Sub|Update", ""},

@@ -21,7 +21,7 @@ func TestEveryServedCodeHasRows(t *testing.T) {
 	for to, file := range map[server]string{toBroker: "broker/requests.go", toNames: "namesrv/requests.go"} {
 		covered := map[string]bool{ // Java has none of these
 			"startscrub": true, "getscrubstatus": true, "skipunreadablemessage": true, "readcommitlog": true,
-			"getplacement": true, "syncplacement": true, "releasebroker": true, "getorderrisks": true,
+			"getplacement": true, "syncplacement": true, "releasebroker": true, "getorderrisks": true, "popbroadcast": true,
 			"gethistory": true, "getrates": true, "getvoters": true, "updatevoters": true, "reportrejections": true, "forgetslave": true,
 			"getdeadletters": true, "redrivedeadletters": true, "discarddeadletters": true,
 			"updatenamespace": true, "deletenamespace": true, "getnamespaces": true,

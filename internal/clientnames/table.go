@@ -67,6 +67,7 @@ var requests = map[int32]request{
 	protocol.LitePullMessage:            {response: withRecords},
 	protocol.PopMessage:                 {response: withRecords},
 	protocol.PopLiteMessage:             {response: withRecords},
+	protocol.PopBroadcast:               {response: withRecords},
 	protocol.PeekMessage:                {response: withRecords},
 	protocol.QueryMessage:               {response: withRecords},
 	protocol.AckMessage:                 {popped: true},

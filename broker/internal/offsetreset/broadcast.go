@@ -13,6 +13,7 @@ import (
 	"fmt"
 
 	"rocketd/broker/internal/clients"
+	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
 )
 
@@ -28,9 +29,12 @@ func readerName(group, clientID string) string {
 	return group + "@" + clientID
 }
 
-// IsBroadcasting reports whether a group's connected members are broadcast consumers. If so, any offset committed under
-// the group's own name is stale.
+// IsBroadcasting reports whether a group has consume.mode=broadcast, or its connected members are broadcast consumers. If so,
+// any offset committed under the group's own name is stale.
 func (t *Tracker) IsBroadcasting(group string) bool {
+	if cfg, ok := t.deps.Groups.Get(group); ok && attribute.Broadcasts(cfg.Attributes) {
+		return true
+	}
 	members, ok := t.deps.Consumers.Group(group)
 	return ok && members.MessageModel() == protocol.Broadcasting
 }
@@ -40,7 +44,15 @@ func (t *Tracker) BroadcastOffsets(group, topic string) (map[int32]int64, bool) 
 	if !t.IsBroadcasting(group) {
 		return nil, false
 	}
-	return t.broadcasts.Lowest(group, topic), true
+	lowest := t.broadcasts.Lowest(group, topic)
+	if t.deps.PoppedOffsets != nil {
+		for queueID, offset := range t.deps.PoppedOffsets(group, topic) {
+			if pulled, ok := lowest[queueID]; !ok || offset < pulled {
+				lowest[queueID] = offset
+			}
+		}
+	}
+	return lowest, true
 }
 
 // connectedReaders returns "group@clientID" for each connected member of a group.

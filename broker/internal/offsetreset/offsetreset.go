@@ -56,6 +56,9 @@ type Settings struct {
 
 // Deps are the dependencies of a Tracker.
 type Deps struct {
+	// PoppedOffsets returns the offsets of a group's slowest gRPC broadcast client, in a new map. It may be nil.
+	PoppedOffsets func(group, topic string) map[int32]int64
+
 	Clock        clockwork.Clock
 	Log          zerolog.Logger
 	Settings     func() Settings

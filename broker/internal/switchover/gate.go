@@ -58,7 +58,7 @@ func classOf(code int32) class {
 	switch code {
 	case protocol.SendMessage, protocol.SendMessageV2, protocol.SendBatchMessage, protocol.SendReplyMessage, protocol.SendReplyMessageV2,
 		protocol.ConsumerSendMsgBack, protocol.EndTransaction, protocol.RecallMessage, protocol.PullMessage, protocol.LitePullMessage,
-		protocol.PopMessage, protocol.PopLiteMessage, protocol.Notification, protocol.AckMessage, protocol.BatchAckMessage,
+		protocol.PopMessage, protocol.PopLiteMessage, protocol.PopBroadcast, protocol.Notification, protocol.AckMessage, protocol.BatchAckMessage,
 		protocol.ChangeMessageInvisibleTime, protocol.LiteSubscriptionCtl, protocol.LockBatchMQ, protocol.UnlockBatchMQ:
 		return always
 	case protocol.QueryConsumerOffset, protocol.UpdateConsumerOffset, protocol.GetConsumerListByGroup, protocol.QueryAssignment:

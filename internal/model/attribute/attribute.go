@@ -72,9 +72,10 @@ var Topic = Schema{
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 
-// Group has the consumer group attributes of Apache RocketMQ, and the first three, which Java rejects.
+// Group has the consumer group attributes of Apache RocketMQ, and those with a named constant, which Java rejects.
 var Group = Schema{
 	SubscriptionHold:                    {boolean: true},
+	ConsumeMode:                         {values: []string{Broadcast, Clustering}},
 	ConsumeFrom:                         {valid: checkConsumeFrom},
 	ConsumeTopics:                       {valid: checkConsumeTopics},
 	ConsumeTags:                         {valid: checkConsumeTags},

@@ -23,7 +23,7 @@ type Relayed struct{}
 var requestKinds = map[int32]string{
 	protocol.SendMessage: RejectedSend, protocol.SendMessageV2: RejectedSend, protocol.SendBatchMessage: RejectedSend,
 	protocol.PullMessage: RejectedConsume, protocol.LitePullMessage: RejectedConsume, protocol.PopMessage: RejectedConsume, protocol.PopLiteMessage: RejectedConsume,
-	protocol.AckMessage: RejectedAck, protocol.BatchAckMessage: RejectedAck, protocol.ChangeMessageInvisibleTime: RejectedAck,
+	protocol.PopBroadcast: RejectedConsume, protocol.AckMessage: RejectedAck, protocol.BatchAckMessage: RejectedAck, protocol.ChangeMessageInvisibleTime: RejectedAck,
 	protocol.RegisterBroker: RejectedRegistration, protocol.ControllerRegisterBroker: RejectedRegistration, protocol.ControllerApplyBrokerID: RejectedRegistration,
 	protocol.HeartBeat: RejectedHeartbeat, protocol.CheckClientConfig: RejectedStartup, protocol.UpdateConsumerOffset: RejectedCommit, protocol.LockBatchMQ: RejectedLock,
 	protocol.ConsumerSendMsgBack: RejectedSendBack, protocol.EndTransaction: RejectedTransaction,

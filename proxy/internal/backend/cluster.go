@@ -191,10 +191,11 @@ func requestContext(ctx context.Context, req *protocol.Command, abandoned func()
 	if req.Code == protocol.Notification {
 		return clockwork.WithTimeout(ctx, wall, time.Duration(rpc.IntField(req, "pollTime"))*time.Millisecond+Timeout)
 	}
-	if req.Code != protocol.PopMessage && req.Code != protocol.PopLiteMessage {
+	popsBroadcast := req.Code == protocol.PopBroadcast && rpc.IntField(req, "maxMsgNums") > 0
+	if req.Code != protocol.PopMessage && req.Code != protocol.PopLiteMessage && !popsBroadcast {
 		return clockwork.WithTimeout(ctx, wall, Timeout)
 	}
-	var h protocol.PopHeader // a lite pop has the same required fields
+	var h protocol.PopHeader // lite and broadcast pops have the same required fields
 	if protocol.CodecOf[protocol.PopHeader]("rmq").Decode(req.Fields, &h) != nil {
 		return context.WithCancel(ctx)
 	}

@@ -52,7 +52,7 @@ func pollTimeField(code int32) string {
 	switch code {
 	case protocol.PullMessage, protocol.LitePullMessage:
 		return "suspendTimeoutMillis"
-	case protocol.PopMessage, protocol.PopLiteMessage, protocol.Notification:
+	case protocol.PopMessage, protocol.PopLiteMessage, protocol.PopBroadcast, protocol.Notification:
 		return "pollTime"
 	}
 	return ""

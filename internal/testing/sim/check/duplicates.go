@@ -246,7 +246,7 @@ func (c *checker) checkPopped(m *message, s history.Subscription, earlier ops, a
 	}
 	copies += max(len(m.of(history.Stored).distinct())-1-c.proxyRetries(m), 0) // checkCopies bounds these, and the group gets each
 	undone := popRecords
-	if s.Ordered || len(earlier) > 1 || earlier[0].Queue.Topic != s.Topic {
+	if s.Ordered || s.Broadcast || len(earlier) > 1 || earlier[0].Queue.Topic != s.Topic {
 		undone = progress
 	}
 	// A delivery can precede the acknowledged send, if that is a deduplicated retry.

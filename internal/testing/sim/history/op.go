@@ -159,6 +159,7 @@ type Subscription struct {
 	Shared  bool // several pull consumers may overwrite each other's offsets
 	Prompt  bool // a consumer is always waiting for messages
 
+	Broadcast    bool // Group stands for one gRPC client of a broadcasting group, whose acks are not in the commit log
 	CrossCluster bool // routes replicate the topic between two clusters
 }
 

@@ -150,7 +150,7 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	light := workloadNames(p.Mode, func(w workload.Workload) bool {
 		return p.supports(w) && !w.Heavy && !w.Archive &&
-			!slices.Contains([]string{history.Canary, workload.Lagging, workload.KeyOrder, "namespaces"}, w.Name)
+			!slices.Contains([]string{history.Canary, workload.Lagging, workload.KeyOrder, workload.GRPCBroadcast, "namespaces"}, w.Name)
 	})
 	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return p.supports(w) && w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
@@ -172,6 +172,9 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	if p.Seed >= FirstDamageSeed && r.IntN(6) < p.Groups*p.Groups { // the fixed seeds keep their plans
 		p.Workloads = append(p.Workloads, workload.KeyOrder)
+	}
+	if p.Seed >= FirstDamageSeed && r.IntN(6) == 0 {
+		p.Workloads = append(p.Workloads, workload.GRPCBroadcast)
 	}
 	slices.Sort(p.Workloads)
 }

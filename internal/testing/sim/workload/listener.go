@@ -5,6 +5,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ const renewalAfter = PushInvisible - 11*time.Second
 // held is a delivery by gRPC.
 type held struct {
 	history.Op
+	group   string // in requests
 	channel *channel
 	system  *v2.SystemProperties
 	done    func() // must be called when the Proxy no longer has the message
@@ -38,8 +40,8 @@ func (r receiver) hold(c *client, ch *channel, m *v2.Message, lease time.Duratio
 	} else if handle.Retry != protocol.PopFromTopic {
 		q.Topic = message.PopRetryTopic(c.topic, r.group)
 	}
-	h := &held{channel: ch, system: m.SystemProperties, done: func() {}}
-	h.Op = history.Op{Kind: history.Deliver, Subject: c.grpcSubject(m), Group: r.group, Queue: q, Offset: handle.Offset,
+	h := &held{group: r.group, channel: ch, system: m.SystemProperties, done: func() {}}
+	h.Op = history.Op{Kind: history.Deliver, Subject: c.grpcSubject(m), Group: cmp.Or(r.member, r.group), Queue: q, Offset: handle.Offset,
 		Lease: lease, Receipt: int(c.serial.Add(1))}
 	c.compareGRPC(h.Subject, m, result)
 	c.delivered(h.Op, result)
@@ -170,7 +172,7 @@ func (c *client) acknowledge(all ...*held) response {
 	if !c.alive() {
 		return failure(notSent, "the client has stopped")
 	}
-	req := &v2.AckMessageRequest{Group: resource(all[0].Group), Topic: resource(c.topic)}
+	req := &v2.AckMessageRequest{Group: resource(all[0].group), Topic: resource(c.topic)}
 	var ends []func(response)
 	for _, h := range all {
 		entry := &v2.AckMessageEntry{MessageId: h.system.MessageId, ReceiptHandle: h.system.GetReceiptHandle(), LiteTopic: h.system.LiteTopic}
@@ -188,7 +190,7 @@ func (c *client) acknowledge(all ...*held) response {
 
 func (c *client) changeInvisible(h *held, invisible time.Duration) response {
 	end := c.begin(new(h.op(history.Extend, invisible)))
-	result, r := invoke(c, h.channel.ChangeInvisibleDuration, &v2.ChangeInvisibleDurationRequest{Group: resource(h.Group), Topic: resource(c.topic),
+	result, r := invoke(c, h.channel.ChangeInvisibleDuration, &v2.ChangeInvisibleDurationRequest{Group: resource(h.group), Topic: resource(c.topic),
 		MessageId: h.system.MessageId, ReceiptHandle: h.system.GetReceiptHandle(), InvisibleDuration: durationpb.New(invisible)})
 	if end(r); r.ok() {
 		h.system.ReceiptHandle = &result.ReceiptHandle
@@ -198,7 +200,7 @@ func (c *client) changeInvisible(h *held, invisible time.Duration) response {
 
 func (c *client) forwardToDLQ(h *held, attempts int32) response {
 	end := c.begin(new(h.op(history.SendBack, 0)))
-	_, r := invoke(c, h.channel.ForwardMessageToDeadLetterQueue, &v2.ForwardMessageToDeadLetterQueueRequest{Group: resource(h.Group), Topic: resource(c.topic),
+	_, r := invoke(c, h.channel.ForwardMessageToDeadLetterQueue, &v2.ForwardMessageToDeadLetterQueueRequest{Group: resource(h.group), Topic: resource(c.topic),
 		MessageId: h.system.MessageId, ReceiptHandle: h.system.GetReceiptHandle(), DeliveryAttempt: attempts, MaxDeliveryAttempts: attempts})
 	end(r)
 	return r

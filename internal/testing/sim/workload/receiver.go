@@ -33,6 +33,7 @@ const (
 // receiver is the configuration of a gRPC consumer.
 type receiver struct {
 	group      string
+	member     string // the group of a broadcast client in the history
 	tag, sql   string
 	liteTopics []string
 	push       bool
@@ -88,6 +89,9 @@ func (r receiver) settings(topic string) *v2.Settings {
 func (r receiver) run(c *client) {
 	if !c.startGRPC(r.settings(c.topic)) {
 		return
+	}
+	if r.member != "" {
+		r.subscribeMember(c)
 	}
 	if r.liteTopics != nil {
 		go r.keepLiteTopics(c)

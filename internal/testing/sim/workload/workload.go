@@ -92,6 +92,7 @@ var workloads = []Workload{
 	{Name: "late-restart", start: lateRestart},
 	{Name: "light-queue", start: lightQueue, Keys: lightKeys},
 	{Name: "broadcast", start: broadcast},
+	{Name: GRPCBroadcast, start: grpcBroadcast},
 	{Name: "rebalance", start: rebalance},
 	{Name: "resubscribe", start: resubscribe, Keys: resubscribeKeys, keysOptional: true},
 	{Name: "lock", start: lock},
