@@ -12,6 +12,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/testing/testparts"
@@ -104,7 +105,8 @@ func TestSendDeliveryAndAckAreTraced(t *testing.T) {
 		got := c.storedRecords()
 		require.Len(t, got, 3)
 		pub, before, after := got["Pub"][0], got["SubBefore"][0], got["SubAfter"][0]
-		require.Equal(t, []string{"Pub", pub[1], "DefaultRegion", "orders", "orders", "01A", "paid", "k1 k2", c.BrokerAddr(), "6", pub[10], "0", pub[12], "true"}, pub)
+		require.Equal(t, []string{"Pub", pub[1], "DefaultRegion", "orders", "orders", "01A", "paid", "k1 k2",
+			c.BrokerAddr(), "6", pub[10], "0", pub[12], "true"}, pub)
 		require.Equal(t, []string{"SubBefore", before[1], "DefaultRegion", "billing", before[4], "01A", "0", "k1 k2"}, before)
 		require.Equal(t, []string{"SubAfter", before[4], "01A", after[3], "true", "null", "0", after[7], "billing"}, after)
 		_, _, err = message.ParseOffsetMsgID(pub[12])
@@ -179,6 +181,21 @@ func TestTransactionsAndBatchesAreTraced(t *testing.T) {
 		require.Len(t, offsetIDs, 3)
 		require.Equal(t, []string{"01A", "ROLLBACK_MESSAGE", "false"}, got["EndTransaction"][0][10:])
 	})
+}
+
+func TestARecallIsTraced(t *testing.T) {
+	throughEachProxy(t, func(t *testing.T, c *traceCluster, r *rawClient) {
+		later := oneMessage("orders", "a reminder")
+		later.Messages[0].SystemProperties.DeliveryTimestamp = timestamppb.New(testparts.Of(c.Server).Clock.Now().Add(time.Hour))
+		sent, err := r.SendMessage(r.ctx(), later)
+		require.NoError(t, err)
+		recalled, err := r.RecallMessage(r.ctx(), &v2.RecallMessageRequest{Topic: resource("orders"), RecallHandle: sent.Entries[0].RecallHandle})
+		require.NoError(t, err)
+		require.Equal(t, v2.Code_OK, recalled.Status.Code, recalled.Status.Message)
+		got := c.records()
+		require.Equal(t, "3", got["Pub"][0][11])
+		require.Equal(t, []string{"orders", "01A", "true"}, got["Recall"][0][4:])
+	}, rmqtest.Config("recallMessageEnable", "true"))
 }
 
 func TestNothingIsTracedWithoutConsent(t *testing.T) {
@@ -257,5 +274,24 @@ func TestClientsNeedNoPermissionForTraces(t *testing.T) {
 		sends := (&traceCluster{Server: srv, t: t}).records()["Pub"]
 		require.Len(t, sends, 2)
 		require.Equal(t, []string{"prod%orders", "prod%orders"}, []string{sends[0][4], sends[1][4]})
+	})
+}
+
+func TestEachBroadcastClientHasItsOwnTrace(t *testing.T) {
+	throughEachProxy(t, func(t *testing.T, c *traceCluster, r *rawClient) {
+		setMode(t, c.Server, "broadcast")
+		other := dial(t, r.conn.Target(), "other")
+		r.listen("orders", "billing")
+		other.listen("orders", "billing")
+		r.send("orders", "a book")
+		r.acknowledge("orders", "billing", r.receive("orders", "billing")[0])
+		other.postpone("billing", other.receive("orders", "billing")[0], time.Minute)
+		got, results := c.records(), map[string]string{}
+		for _, f := range got["SubAfter"] {
+			results[f[1]] = f[4]
+		}
+		require.Len(t, got["SubBefore"], 2)
+		require.ElementsMatch(t, []string{"true", "false"}, []string{results[got["SubBefore"][0][4]], results[got["SubBefore"][1][4]]})
+		require.Len(t, c.Messages(message.TraceTopic), 2, "one for each client")
 	})
 }

@@ -480,7 +480,8 @@ func TestDoctorAnswersForAGroupOrForEveryGroupOfATopic(t *testing.T) {
 			exitCode int
 			pattern  string
 		}{
-			"doctor billing -i " + m.id:                  {0, `^Message \w+ \(topic orders, tag paid, keys order-1 <U\+001B>\[2J\)\n.*: sent\n.* a: stored in orders, a/0 at 0\nbilling: Consumed\n(.*\n)*.*listener.*\n\n.*traceTopicEnable.*\n$`},
+			"doctor billing -i " + m.id: {0, `^Message \w+ \(topic orders, tag paid, keys order-1 <U\+001B>\[2J\)\n` +
+				`.*: sent\n.* a: stored in orders, a/0 at 0\nbilling: Consumed\n(.*\n)*.*listener.*\n\n.*traceTopicEnable.*\n$`},
 			"LANG=zh_CN.UTF-8 doctor billing -k order-1": {0, `^.* orders  paid  billing: 已消费\n.* orders  -     billing: 未消费.*\n\n.*--details.*\n$`},
 			"doctor orders -i " + m.MsgID:                {0, `(?s)stock: Not consumed: next.*WARNING  stock: lag of 2.*billing: Consumed`},
 			"doctor biling -t orders -i " + m.id:         {0, "no reachable Broker knows the group biling"},
