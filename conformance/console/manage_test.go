@@ -102,7 +102,7 @@ func TestManagementOnEveryKindOfBroker(t *testing.T) {
 			config := "change=config&addr=" + s.broker + "&key=maxMessageSize&value="
 			s.post("plan", config+"65536").says(200, "maxMessageSize: 4194304 → 65536").confirm().says(200, applied)
 			require.Equal(t, "65536", s.setting(s.broker, "maxMessageSize"))
-			s.post("plan", config+"many").confirm().says(200, "The change failed on broker-a")
+			s.post("plan", config+"many").says(400, "Invalid value: maxMessageSize=many")
 			s.get("broker?q=maxmessagesize&addr="+s.broker).says(200, "maxMessageSize (.* 4194304 )?65536 Edit")
 			s.get("brokers").says(200, cmp.Or(map[target.Kind]string{target.Java: `Apache RocketMQ 5\.5`, target.Java4: `Apache RocketMQ 4\.9\.7`}[kind], `rocketd \d`))
 

@@ -7,6 +7,7 @@ package console
 import (
 	"cmp"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"unicode"
@@ -232,13 +233,19 @@ func (rq *request) planACL() (*plan, error) {
 	if _, ok := findOption(aclDecisions, decision); !ok || slices.ContainsFunc(actions, func(a string) bool { _, ok := findOption(aclActions, a); return !ok }) {
 		return nil, errBadForm()
 	}
+	for _, ip := range ips {
+		_, notRange := netip.ParsePrefix(ip)
+		if _, notAddr := netip.ParseAddr(ip); notAddr != nil && notRange != nil {
+			return nil, invalid("ips", i18n.T("{1} is neither an IP address nor a range such as 10.0.0.0/24.", ip))
+		}
+	}
 	p := &plan{title: i18n.T("Update the ACL of {1}", name), back: userLink(name).Link}
 	p.dependsOn(versions)
 	body := protocol.ACLInfo{Subject: subjectPrefix + name, Policies: make([]protocol.PolicyInfo, 1)}
 	var change i18n.List
 	for _, resource := range resources {
 		if err := acl.CheckResource(resource); err != nil {
-			return nil, reject(http.StatusBadRequest, i18n.T("Invalid name: {1}", err))
+			return nil, invalid("resources", i18n.T("Invalid name: {1}", err))
 		}
 		for _, old := range customEntries(resource, versions...) {
 			p.notice(doctor.Warning, i18n.T("This replaces the entry: {1}", describeEntry(old)))

@@ -7,12 +7,15 @@ package console
 import (
 	"errors"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
 	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
+	"rocketd/tools/doctor"
 	"rocketd/tools/i18n"
 )
 
@@ -27,11 +30,47 @@ func (e *editor[C]) otherAttributes(cfg *C) map[string]string {
 	return others
 }
 
+// hasField reports whether an attribute has a form field of its own.
+func (e *editor[C]) hasField(key string) bool {
+	return key == attribute.MessageType || slices.ContainsFunc(e.settings, func(s setting[C]) bool { return s.attribute == key })
+}
+
+var attributeDescriptions = map[string]i18n.Phrase{
+	attribute.CleanupPolicy:             i18n.T("DELETE, or COMPACTION to keep messages without a time limit. Only at creation."),
+	attribute.QueueType:                 i18n.T("SimpleCQ, or BatchCQ on Apache RocketMQ. Only at creation."),
+	attribute.DedupWindow:               i18n.T("For how many seconds, up to 3,600, a producer's retry is not stored again."),
+	attribute.GroupFailover:             i18n.T("true sends a message group to another Broker while its own is down, which can break its order."),
+	"lite.topic.expiration":             i18n.T("Minutes after its last message until a lite topic is deleted, even if it is not consumed. -1 is never."),
+	attribute.ConsumeFrom:               i18n.T("Where the group starts in queues without an offset: earliest, latest, or a time such as 2026-01-31T08:00:00+08:00."),
+	attribute.ConsumeTopics:             i18n.T("The group's topics, separated by semicolons. It has a lag in them before its consumers start."),
+	attribute.SubscriptionHold:          i18n.T("false skips a message that only another member of the group subscribes to."),
+	"priority.factor":                   i18n.T("The percentage of pops that follow the priorities of a PRIORITY topic."),
+	"lite.bind.topic":                   i18n.T("The parent topic whose lite topics the group consumes."),
+	"lite.sub.model":                    i18n.T("Shared, or Exclusive for one subscriber per lite topic."),
+	"lite.sub.wildcard":                 i18n.T("With any value, the group receives all lite topics without subscribing."),
+	"lite.sub.client.quota":             i18n.T("The most lite topics per client."),
+	"lite.sub.reset.offset.exclusive":   i18n.T("true starts again at the oldest message when a subscriber is replaced."),
+	"lite.sub.reset.offset.unsubscribe": i18n.T("true starts again at the oldest message after an unsubscription."),
+}
+
+// attributeHelp lists the attributes that the field Attributes accepts.
+func (e *editor[C]) attributeHelp() section {
+	s := section{Title: i18n.T("Available attributes"), Folded: true, Columns: []column{textColumn(i18n.T("Name")), textColumn(i18n.T("Effect"))}}
+	for _, key := range slices.DeleteFunc(slices.Sorted(maps.Keys(e.schema)), e.hasField) {
+		s.add(text(key), text(attributeDescriptions[key]))
+	}
+	return s
+}
+
 // addAttributeField adds the field with the attributes that all configs share.
 func (e *editor[C]) addAttributeField(f *form, configs []*C) {
-	known := slices.DeleteFunc(slices.Sorted(maps.Keys(e.schema)), func(key string) bool { return key == attribute.MessageType })
-	hint, shared := i18n.T("One name=value per line. Names: {1}", strings.Join(known, ", ")), e.otherAttributes(configs[0])
-	if slices.ContainsFunc(configs, func(cfg *C) bool { return !maps.Equal(shared, e.otherAttributes(cfg)) }) {
+	listed := func(cfg *C) map[string]string {
+		attributes := maps.Clone(*e.attributes(cfg))
+		maps.DeleteFunc(attributes, func(key, _ string) bool { return e.hasField(key) })
+		return attributes
+	}
+	hint, shared := i18n.T("One name=value per line."), listed(configs[0])
+	if slices.ContainsFunc(configs, func(cfg *C) bool { return !maps.Equal(shared, listed(cfg)) }) {
 		hint = i18n.T("Attributes that differ between Brokers are not listed, and keep their values. {1}", hint)
 	}
 	var lines string
@@ -87,12 +126,16 @@ func (e *editor[C]) updateAttributes(rq *request, cfg *C, create bool) error {
 	changes, current := attributeChanges(shown, entered), e.attributes(cfg)
 	for _, change := range slices.Sorted(maps.Keys(changes)) {
 		key, value := change[1:], changes[change]
+		lowest, highest, isNumber := e.schema.Range(key)
+		n, notNumber := strconv.ParseInt(value, 10, 64)
 		switch {
 		case (*current)[key] == value:
 		case create && value == "":
 			delete(*current, key)
 		case strings.ContainsFunc(value, func(r rune) bool { return r == ',' || unicode.IsControl(r) }): // a comma separates attributes in a request
 			return invalid("attributes", i18n.T("The value of {1} must not contain a comma or a control character.", key))
+		case isNumber && value != "" && (notNumber != nil || n < lowest || n > highest):
+			return e.errAttributeRange(key, lowest, highest)
 		default:
 			*current, err = e.schema.Apply(create, *current, map[string]string{change: value})
 			if rejection, ok := errors.AsType[*protocol.Error](err); ok {
@@ -100,6 +143,30 @@ func (e *editor[C]) updateAttributes(rq *request, cfg *C, create bool) error {
 			} else if err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+func (e *editor[C]) errAttributeRange(key string, lowest, highest int64) error {
+	if at := slices.IndexFunc(e.settings, func(s setting[C]) bool { return s.attribute == key }); at >= 0 {
+		return invalid("attributes", i18n.T("Set {1} in the field \"{2}\", which accepts a unit.", key, e.settings[at].label))
+	}
+	if highest == math.MaxInt64 {
+		return invalid("attributes", i18n.T("{1} must be a number of at least {2}.", key, lowest))
+	}
+	return invalid("attributes", i18n.T("{1} must be a number from {2} to {3}.", key, lowest, highest))
+}
+
+// rejectOnJava returns an error if changes set an attribute of rocketd on a Broker that runs Apache RocketMQ.
+func (e *editor[C]) rejectOnJava(b *doctor.Broker, changes map[string]string) error {
+	for _, key := range e.rocketdOnly {
+		if changes["+"+key] != "" && rocketdVersion(b) == "" {
+			name := "attributes"
+			if at := slices.IndexFunc(e.settings, func(s setting[C]) bool { return s.attribute == key }); at >= 0 {
+				name = e.settings[at].name
+			}
+			return invalid(name, i18n.T("{1} runs Apache RocketMQ, which does not have the attribute {2}.", b.Name, key))
 		}
 	}
 	return nil

@@ -149,6 +149,20 @@ func (rq *request) brokerState(b *doctor.Broker) cell {
 	return state
 }
 
+// planBrokerPermission enables writes to a Broker that itself rejects them, whatever the routes say.
+func (rq *request) planBrokerPermission(p *plan, b *doctor.Broker, old string, addWritePerm *protocol.Command) error {
+	if err := rq.authorizeCluster(b.Cluster); err != nil {
+		return err
+	}
+	value := decimal(int32(intValue(old)) | protocol.PermWrite)
+	p.commands = slices.Insert(p.commands, 0, rq.command("updateBrokerConfig", "-b", b.Addr, "-k", "brokerPermission", "-v", value))
+	steps := []step{configStep(b, "brokerPermission", old, value)}
+	for _, addr := range rq.Names {
+		steps = append(steps, step{server: "NameServer " + addr, change: p.title, stage: 1, dependent: true, apply: sendTo(addr, addWritePerm)})
+	}
+	return p.setSteps(steps)
+}
+
 func (rq *request) planWritePerm() (*plan, error) {
 	b, err := rq.findBroker(rq.form.Get("broker"))
 	if err = cmp.Or(err, rq.authorize(rq.viewer, onCluster(protocol.Update))); err != nil {
@@ -180,6 +194,9 @@ func (rq *request) planWritePerm() (*plan, error) {
 		req = adminclient.Request(protocol.AddWritePermOfBroker, protocol.AddWritePermHeader{BrokerName: b.Name})
 		if len(readOnly) > 0 {
 			p.notice(doctor.Warning, i18n.T("This also makes these read-only topics writable in the topic routes: {1}", strings.Join(readOnly, ", ")))
+		}
+		if old := b.Config["brokerPermission"]; old != "" && int32(intValue(old))&protocol.PermWrite == 0 {
+			return p, rq.planBrokerPermission(p, b, old, req)
 		}
 	} else {
 		p.title, p.commands = i18n.T("Disable writes to {1}", b.Name), []string{rq.command("wipeWritePerm", "-b", b.Name)}

@@ -132,6 +132,9 @@ func (rq *request) planBrokerConfig() (*plan, error) {
 	if strings.ContainsFunc(value, unicode.IsControl) || doctor.MayHaveSecret(key+"="+value) {
 		return nil, invalid("value", i18n.T("The value must be one line and must not contain a secret."))
 	}
+	if value, err = checkValue(config, key, value); err != nil {
+		return nil, err
+	}
 	var brokers []*doctor.Broker
 	switch scope {
 	case "":
@@ -159,6 +162,10 @@ func (rq *request) planBrokerConfig() (*plan, error) {
 		case reason != nil:
 			steps = append(steps, step{server: brokerLabel(b), err: reject(http.StatusConflict, i18n.T("{1}: {2}", key, reason))})
 		case configs[i][key] != value:
+			if _, err := checkValue(configs[i], key, value); err != nil {
+				return nil, invalid("value", i18n.T("{1}: {2}", brokerLabel(b), reasonOf(err)))
+			}
+			rq.previewValue(p, b, configs[i], key, value)
 			steps = append(steps, configStep(b, key, configs[i][key], value))
 			p.commands = append(p.commands, rq.command("updateBrokerConfig", "-b", b.Addr, "-k", key, "-v", value))
 			if !isRocketd(configs[i]) {

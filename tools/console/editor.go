@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,8 @@ type editor[C any] struct {
 	defaults   func(name string) *C
 	attributes func(*C) *map[string]string
 	schema     attribute.Schema
+	// rocketdOnly are the attributes of schema that Apache RocketMQ rejects.
+	rocketdOnly []string
 
 	read    func(rq *request, addr, name string) (*C, error) // returns nil if the Broker has no such topic or group
 	write   func(rq *request, addr string, cfg *C) (warning string, err error)
@@ -33,9 +36,13 @@ type editor[C any] struct {
 	risks   func(old, next *C) []i18n.Phrase
 	// supports is optional. It compares the attribute changes with the Broker's settings, and warns in p or rejects them.
 	supports func(rq *request, p *plan, b *doctor.Broker, changes map[string]string) error
+	// harm counts the messages that the change of an existing topic or group expires or strands on a Broker.
+	harm func(rq *request, p *plan, b *doctor.Broker, old, next *C)
+	// retention is nil for groups.
+	retention func(b *doctor.Broker, cfg *C) retention
 }
 
-// setting is one editable value of C: a choice of options, or else an integer from min to max.
+// setting is one editable value of C: a choice of options, an attribute as text, or else an integer from min to max.
 type setting[C any] struct {
 	label    i18n.Phrase
 	hint     any
@@ -44,6 +51,9 @@ type setting[C any] struct {
 	min, max int32
 	get      func(*C) string
 	set      func(cfg *C, value string)
+
+	attribute string                          // the attribute that the field edits, which the field Attributes then omits
+	parse     func(cfg *C, text string) error // replaces set for an attribute, and is also called for an empty text
 }
 
 func intSetting[C any](label i18n.Phrase, name string, lowest, highest int32, value func(*C) *int32) setting[C] {
@@ -71,12 +81,18 @@ func (s setting[C]) display(cfg *C) any {
 	if o, ok := findOption(s.options, s.get(cfg)); ok {
 		return o.Text
 	}
-	return s.get(cfg)
+	return cmp.Or(s.get(cfg), "–")
 }
 
-// update applies a form value to cfg. An empty value keeps the current one.
-func (s setting[C]) update(cfg *C, value string) error {
-	if value = strings.TrimSpace(value); value == "" || value == s.get(cfg) {
+// update applies the form's value to cfg. A missing value keeps the current one, and so does an empty number or option.
+func (s setting[C]) update(cfg *C, input url.Values) error {
+	value := strings.TrimSpace(input.Get(s.name))
+	switch {
+	case !input.Has(s.name) || value == s.get(cfg):
+		return nil
+	case s.parse != nil:
+		return s.parse(cfg, value)
+	case value == "":
 		return nil
 	}
 	if s.options != nil {
@@ -96,6 +112,9 @@ func (s setting[C]) field(configs []*C) field {
 	if slices.ContainsFunc(configs, func(cfg *C) bool { return s.get(cfg) != f.Value }) {
 		f.Value, f.Hint = "", i18n.T("Differs between Brokers. Leave it empty to keep each value.")
 	}
+	if s.parse != nil {
+		f.Type = ""
+	}
 	if s.options != nil {
 		f.Type, f.Options = "", s.options
 		if _, ok := findOption(s.options, f.Value); !ok {
@@ -103,6 +122,11 @@ func (s setting[C]) field(configs []*C) field {
 		}
 	}
 	return f
+}
+
+// ownSettings returns the settings that tables and previews name themselves. The others are listed as attributes.
+func (e *editor[C]) ownSettings() []setting[C] {
+	return slices.DeleteFunc(slices.Clone(e.settings), func(s setting[C]) bool { return s.attribute != "" })
 }
 
 // storedConfig is a topic's or group's configuration on one Broker. config is nil if it is missing or err is set.
@@ -130,29 +154,35 @@ func (e *editor[C]) readAll(rq *request, name string) (all []storedConfig[C], ex
 }
 
 // createForm returns the form that creates a topic or group, with the console's own cluster preselected.
-func (e *editor[C]) createForm(rq *request, nameLabel i18n.Phrase) section {
+func (e *editor[C]) createForm(rq *request, nameLabel i18n.Phrase) []section {
 	name := field{Label: nameLabel, Name: "name", Required: true, Hint: i18n.T("Letters, digits, - and _")}
 	f := e.form(rq, []*C{e.defaults("")}, func(b *doctor.Broker) bool { return b.Cluster == rq.deps.Cluster })
 	f.Hidden.Del(uneditedField)
 	f.Hidden.Set("create", "true")
 	f.Fields = slices.Insert(f.Fields, 0, name)
-	return section{Form: f}
+	return []section{{Form: f}, e.attributeHelp()}
 }
 
 // editSections returns the current values on each Broker and the edit form, or nil if no Broker has the topic or group.
 func (e *editor[C]) editSections(rq *request, name string, editable bool) []section {
 	all, existing := e.readAll(rq, name)
 	table := section{Title: i18n.T("Current values"), Columns: []column{textColumn(i18n.T("Broker"))}}
-	for _, s := range e.settings {
+	for _, s := range e.ownSettings() {
 		table.Columns = append(table.Columns, textColumn(s.label))
+	}
+	if e.retention != nil {
+		table.Columns = append(table.Columns, textColumn(i18n.T("Retention in force")))
 	}
 	table.Columns = append(table.Columns, textColumn(i18n.T("Attributes")))
 	selected := map[*doctor.Broker]bool{}
 	for _, stored := range all {
 		if selected[stored.broker] = rq.failed(stored.broker.Name, stored.err) || stored.config != nil; stored.config != nil {
 			cells := []cell{text(stored.broker.Name)}
-			for _, s := range e.settings {
+			for _, s := range e.ownSettings() {
 				cells = append(cells, text(s.display(stored.config)))
+			}
+			if e.retention != nil {
+				cells = append(cells, text(e.retention(stored.broker, stored.config).text()))
 			}
 			table.add(append(cells, text(cmp.Or(formatAttributes(e.otherAttributes(stored.config)), "–")))...)
 		}
@@ -165,7 +195,7 @@ func (e *editor[C]) editSections(rq *request, name string, editable bool) []sect
 	}
 	f := e.form(rq, existing, func(b *doctor.Broker) bool { return selected[b] })
 	f.Hidden.Set("name", name)
-	return []section{table, {Title: i18n.T("Edit"), Form: f}}
+	return []section{table, {Title: i18n.T("Edit"), Form: f}, e.attributeHelp()}
 }
 
 func (e *editor[C]) form(rq *request, configs []*C, preselect func(*doctor.Broker) bool) *form {
@@ -222,7 +252,7 @@ func (e *editor[C]) plan(rq *request, p *plan, name string, show cell) error {
 		maps.Copy(attributes, *e.attributes(&next))
 		*e.attributes(&next) = attributes
 		for _, s := range e.settings {
-			if err := s.update(&next, rq.form.Get(s.name)); err != nil {
+			if err := s.update(&next, rq.form); err != nil {
 				return err
 			}
 		}
@@ -246,7 +276,7 @@ func errNotOnBrokers(name string) error {
 
 // diff describes the settings that differ. If old is nil, it describes all of next.
 func (e *editor[C]) diff(old, next *C) (changes i18n.List) {
-	for _, s := range e.settings {
+	for _, s := range e.ownSettings() {
 		if old == nil {
 			changes = append(changes, i18n.T("{1}: {2}", s.label, s.display(next)))
 		} else if s.get(old) != s.get(next) {
@@ -264,6 +294,9 @@ func (e *editor[C]) diff(old, next *C) (changes i18n.List) {
 func (e *editor[C]) step(rq *request, p *plan, name string, stored storedConfig[C], next *C, changes i18n.List) (step, error) {
 	addr, old, sent := stored.broker.Addr, stored.config, *next
 	*e.attributes(&sent) = attributeChanges(*e.attributes(cmp.Or(old, new(C))), *e.attributes(next))
+	if err := e.rejectOnJava(stored.broker, *e.attributes(&sent)); err != nil {
+		return step{}, err
+	}
 	if e.supports != nil {
 		if err := e.supports(rq, p, stored.broker, *e.attributes(&sent)); err != nil {
 			return step{}, err
@@ -273,6 +306,16 @@ func (e *editor[C]) step(rq *request, p *plan, name string, stored storedConfig[
 	p.commands = append(p.commands, rq.command(append(e.command(&sent), "-b", addr)...))
 	for _, risk := range e.risks(cmp.Or(old, next), next) {
 		p.notice(doctor.Warning, risk)
+	}
+	if old != nil {
+		e.harm(rq, p, stored.broker, old, next)
+	}
+	if e.retention != nil {
+		if now := e.retention(stored.broker, next); old == nil {
+			changes = append(changes, i18n.T("{1}: {2}", i18n.T("Retention"), now.text()))
+		} else if was := e.retention(stored.broker, old); was != now {
+			changes = append(changes, i18n.T("{1}: {2} → {3}", i18n.T("Retention"), was.text(), now.text()))
+		}
 	}
 	return step{
 		server: stored.broker.Name, change: changes,

@@ -95,10 +95,12 @@ func TestAFormErrorReturnsToTheFormWithTheInput(t *testing.T) {
 
 func TestAPreviewAndAFailedChangeLeadBackToTheForm(t *testing.T) {
 	s := newShop(t)
-	preview := s.submit(s.page("broker?key=maxMessageSize&addr="+s.BrokerAddr()), ">Preview<", "change=config&value=many")
+	preview := s.submit(s.page("broker?key=maxMessageSize&addr="+s.BrokerAddr()), ">Preview<", "change=config&value=65536")
+	s.responses = map[int32]any{protocol.UpdateBrokerConfig: protocol.SystemError}
 	for _, page := range []string{preview, s.submit(preview, `name="plan"`, "")} {
-		require.Contains(t, s.submit(page, "Back to the form", ""), `type="text" name="value" value="many"`)
+		require.Contains(t, s.submit(page, "Back to the form", ""), `type="text" name="value" value="65536"`)
 	}
+	s.responses = nil
 	preview = s.submit(s.page("user"), ">Preview<", "change=user&name=app&password=long-s3cr3t&type=Normal&status=enable")
 	require.Contains(t, preview, "Back to the form")
 	require.NotContains(t, preview, "s3cr3t")

@@ -32,15 +32,17 @@ var groupEditor = &editor[protocol.GroupConfig]{
 		boolSetting(i18n.T("Broadcasting allowed"), "broadcast", func(cfg *protocol.GroupConfig) *bool { return &cfg.ConsumeBroadcastEnable }),
 		boolSetting(i18n.T("Consumption enabled"), "enabled", func(cfg *protocol.GroupConfig) *bool { return &cfg.ConsumeEnable }),
 	},
-	defaults:   protocol.NewGroupConfig,
-	attributes: func(cfg *protocol.GroupConfig) *map[string]string { return &cfg.Attributes },
-	schema:     attribute.Group,
-	read:       (*request).groupConfigAt,
+	defaults:    protocol.NewGroupConfig,
+	attributes:  func(cfg *protocol.GroupConfig) *map[string]string { return &cfg.Attributes },
+	schema:      attribute.Group,
+	rocketdOnly: []string{attribute.SubscriptionHold, attribute.ConsumeFrom, attribute.ConsumeTopics},
+	read:        (*request).groupConfigAt,
 	write: func(rq *request, addr string, cfg *protocol.GroupConfig) (string, error) {
 		return sendTo(addr, withJSON(adminclient.Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{}), cfg))(rq)
 	},
 	command: updateGroupCommand,
 	risks:   groupRisks,
+	harm:    (*request).previewGroupHarm,
 }
 
 func withJSON(req *protocol.Command, body any) *protocol.Command {
@@ -98,7 +100,7 @@ func (rq *request) groupSettings() (*page, error) {
 		if !rq.mayChange() {
 			return nil, errReadOnly()
 		}
-		return &page{Nav: "groups", Title: i18n.T("Create group"), Sections: []section{groupEditor.createForm(rq, i18n.T("Consumer group"))}}, nil
+		return &page{Nav: "groups", Title: i18n.T("Create group"), Sections: groupEditor.createForm(rq, i18n.T("Consumer group"))}, nil
 	}
 	p := &page{Nav: "groups", Title: i18n.T("Settings of {1}", name), Lead: i18n.T("Consumer group"), Actions: []cell{{Text: i18n.T("Back"), Link: groupLink(name).Link}}}
 	if p.Sections = groupEditor.editSections(rq, name, !isReservedGroup(name)); p.Sections == nil {

@@ -189,6 +189,12 @@ func (rq *request) planNamespace() (*plan, error) {
 		change := i18n.T("{1} → {2}", doctor.NamespaceStateText(v.states[i]), doctor.NamespaceStateText(c.state))
 		steps = append(steps, step{server: b.Name, change: change, apply: sendTo(b.Addr, req)})
 	}
+	if c.header.Force { // only a dry run without force counts the messages
+		c.header.Force = false
+		if _, err := rq.previewNamespace(c); err != nil {
+			p.add(section{Facts: []tile{{i18n.T("The result without Force"), live(cell{Text: reasonOf(err), Level: doctor.Critical})}}})
+		}
+	}
 	p.dependsOn(v.version)
 	return p, p.setSteps(steps)
 }

@@ -28,12 +28,21 @@ func (rq *request) offsets() (*page, error) {
 		return nil, err
 	}
 	topic, queues := field{Label: i18n.T("Topic"), Name: "topic"}, map[string]int32{}
+	offer := func(name string, label any) {
+		topic.Options = append(topic.Options, option{name, label})
+		for _, p := range rq.cluster.Parts(name) {
+			queues[p.Broker.Name] = max(queues[p.Broker.Name], min(p.Queues, maxTopicQueues))
+		}
+	}
 	for _, r := range g.Readings {
-		if topic.Options = append(topic.Options, option{r.Topic, r.Topic}); !message.IsRetryTopic(r.Topic) {
+		if offer(r.Topic, r.Topic); !message.IsRetryTopic(r.Topic) {
 			topic.Value = cmp.Or(topic.Value, r.Topic)
 		}
-		for _, p := range rq.cluster.Parts(r.Topic) {
-			queues[p.Broker.Name] = max(queues[p.Broker.Name], min(p.Queues, maxTopicQueues))
+	}
+	for _, t := range rq.cluster.Topics {
+		if !t.System && !reads(g, t.Name) {
+			offer(t.Name, i18n.T("{1} (not consumed yet)", t.Name))
+			topic.Value = cmp.Or(topic.Value, t.Name)
 		}
 	}
 	queue := field{Label: i18n.T("Queue"), Name: "queue", Options: []option{{"", i18n.T("all queues")}}}
@@ -52,6 +61,10 @@ func (rq *request) offsets() (*page, error) {
 	return &page{Nav: "groups", Title: i18n.T("Reset the offsets of {1}", g.Name), Lead: i18n.T("You see a preview before anything changes."), Sections: []section{{Form: f}}}, nil
 }
 
+func reads(g *doctor.Group, topic string) bool {
+	return slices.ContainsFunc(g.Readings, func(r *doctor.Reading) bool { return r.Topic == topic })
+}
+
 // queueReset is the offset change in one queue.
 type queueReset struct {
 	mq       protocol.MessageQueue
@@ -59,13 +72,21 @@ type queueReset struct {
 	oldest   int64 // the queue's minimum offset; earlier messages have expired
 	end      int64 // the queue's maximum offset, which the group's offset can exceed
 	pulled   int64 // the offset up to which connected consumers have pulled; 0 without consumers
+	unset    bool  // the group has no offset in the queue, so the reset chooses its start; from equals to
 	passed   bool  // the reset was to skip messages, but the group has consumed them since the preview
 }
 
 // redelivered returns how many messages the reset delivers again, including those pulled but not yet committed.
 func (m queueReset) redelivered() int64 { return max(min(max(m.from, m.pulled), m.end)-m.to, 0) }
 
-func (m queueReset) moves() bool { return m.from != m.to }
+func (m queueReset) moves() bool { return m.from != m.to || m.unset }
+
+func (m queueReset) fromCell() cell {
+	if m.unset {
+		return dash
+	}
+	return text(m.from)
+}
 
 func (m queueReset) skipped() int64 { return max(m.to-max(m.from, m.oldest), 0) }
 
@@ -90,6 +111,7 @@ type resetRequest struct {
 	group, topic string
 	timeMs       int64 // the time to reset to; 0 means that offsets holds each queue's target
 	toEnd        bool
+	newTopic     bool                   // the group is not known to consume the topic
 	queue        *protocol.MessageQueue // the only queue to reset; nil means all
 	offsets      map[protocol.MessageQueue]int64
 }
@@ -188,6 +210,16 @@ func (rq *request) planBrokerReset(b *doctor.Broker, r resetRequest) (s brokerRe
 		if online > 0 {
 			m.pulled = offsets[mq].PullOffset
 		}
+		if r.newTopic {
+			_, err := rq.QueryOffset(b.Addr, adminclient.Request(protocol.QueryConsumerOffset, protocol.QueryConsumerOffsetHeader{
+				ConsumerGroup: r.group, Topic: r.topic, QueueID: mq.QueueID, SetZeroIfNotFound: new(false),
+			}))
+			if m.unset = adminclient.CodeOf(err) == protocol.QueryNotFound; m.unset {
+				m.from, m.pulled = m.to, 0
+			} else if err != nil {
+				return s, err
+			}
+		}
 		s.queues = append(s.queues, m)
 	}
 	if slices.ContainsFunc(s.queues, queueReset.moves) && online > 0 && !s.serverSide {
@@ -203,6 +235,7 @@ func (rq *request) planOffsets() (*plan, error) {
 	if err = cmp.Or(err, noGroup, noTopic); err != nil {
 		return nil, err
 	}
+	r.newTopic = !reads(g, t.Name)
 	parts := slices.DeleteFunc(slices.Clone(t.Parts), func(p doctor.Part) bool { return r.queue != nil && p.Broker.Name != r.queue.BrokerName })
 	if len(parts) == 0 && r.queue != nil {
 		return nil, r.errNoQueue()
@@ -238,11 +271,12 @@ func (rq *request) previewReset(p *plan, r resetRequest, g *doctor.Group, shown 
 		textColumn(i18n.T("Queue")), numberColumn(i18n.T("From")), numberColumn(i18n.T("To")),
 		numberColumn(i18n.T("Redelivered")), numberColumn(i18n.T("Skipped")),
 	}}
-	var redelivered, skipped, uncommitted int64
+	var redelivered, skipped, uncommitted, ahead, behind int64
 	for _, m := range shown {
 		redelivered, skipped = redelivered+m.redelivered(), skipped+m.skipped()
 		uncommitted += max(min(m.pulled, m.end)-max(m.from, m.to), 0)
-		table.add(text(queueName(m.mq)), text(m.from), text(m.to), text(m.redelivered()), text(m.skipped()))
+		ahead, behind = ahead+m.end-m.to, behind+m.to-m.oldest
+		table.add(text(queueName(m.mq)), m.fromCell(), text(m.to), text(m.redelivered()), text(m.skipped()))
 	}
 	tolerance := (redelivered - uncommitted + skipped) / 10
 	if skipped == 0 { // a busy group advances while the user reads the preview
@@ -261,6 +295,14 @@ func (rq *request) previewReset(p *plan, r resetRequest, g *doctor.Group, shown 
 	p.Tiles = []tile{
 		{i18n.T("Redelivered"), text(redelivered)}, {i18n.T("Skipped"), text(skipped)}, {i18n.T("Queues"), text(len(table.Rows))},
 		{i18n.T("Consumers"), live(text(online))},
+	}
+	if !slices.ContainsFunc(shown, func(m queueReset) bool { return !m.unset }) {
+		p.title = i18n.T("Set where {1} starts in {2}", r.group, r.topic)
+		p.Tiles[0], p.Tiles[1] = tile{i18n.T("Messages to consume"), text(ahead)}, tile{i18n.T("Messages before the start"), text(behind)}
+		table.Columns = table.Columns[:3]
+		for i := range table.Rows {
+			table.Rows[i].Cells = table.Rows[i].Cells[:3]
+		}
 	}
 	if rq.form.Get("to") == "time" {
 		p.Tiles = append(p.Tiles, tile{i18n.T("{1} ({2})", i18n.T("Time"), i18n.Zone(time.UnixMilli(r.timeMs))), text(time.UnixMilli(r.timeMs))})
@@ -295,8 +337,11 @@ func (rq *request) retarget(current []brokerReset, shown []queueReset, tolerance
 		s.queues = nil
 		for _, m := range queues {
 			was, ok := previewed[m.mq]
-			if !ok || was.to > m.end {
+			if !ok || was.to > m.end || was.unset != m.unset {
 				continue
+			}
+			if m.unset {
+				m.from = was.to
 			}
 			m.to, m.passed = was.to, was.from < was.to && m.from > was.to
 			if m.passed {
@@ -332,11 +377,13 @@ func (rq *request) resetOffsets(resets []brokerReset, r resetRequest, o *outcome
 			}
 			result := cell{Text: err, Level: doctor.Critical}
 			if err == nil {
-				result, record = text(i18n.T("reset")), append(record, fmt.Sprintf("%s from %d to %d", queueName(m.mq), m.from, m.to))
+				result, record = text(i18n.T("reset")), append(record, fmt.Sprintf("%s from %v to %d", queueName(m.mq), m.fromCell().Text, m.to))
 			}
 			// Offer an undo even after an error: the reset may have been applied and only the response lost.
-			undo.Add("place", formatPosition(m.mq, m.from))
-			table.add(text(queueName(m.mq)), text(m.from), text(m.to), result)
+			if !m.unset {
+				undo.Add("place", formatPosition(m.mq, m.from))
+			}
+			table.add(text(queueName(m.mq)), m.fromCell(), text(m.to), result)
 		}
 	}
 	o.result, o.failed, o.details = i18n.T("Queues reset: {1} of {2}.", len(record), len(table.Rows)), len(record) < len(table.Rows), strings.Join(record, ", ")

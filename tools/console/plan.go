@@ -175,6 +175,7 @@ func (rq *request) apply() (*page, error) {
 	rq.plans.remove(id)
 	o := &outcome{Nav: "changes", Title: p.title, id: id, user: shown.user, at: rq.Clock.Now()}
 	if err = p.execute(rq, o); errors.Is(err, errOutdated) {
+		rq.plans.put(id, shown) // the second request of a double click gets the same response
 		return rq.askAgain(false), nil
 	}
 	if exceeded {

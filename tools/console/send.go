@@ -145,6 +145,21 @@ func (rq *request) delayProperty(b *doctor.Broker, seconds int64) (name, value s
 	return message.PropDelay, decimal(level + 1), nil
 }
 
+// checkSendLimits rejects a message that the Broker would reject.
+func (rq *request) checkSendLimits(b *doctor.Broker, body string, properties map[string]string, delaySeconds int64) error {
+	const maxPropertyBytes = 32_000 // leaves room below the format's 32,767 for those that the Broker adds
+	config, err := rq.ConfigAt(b.Addr, protocol.GetBrokerConfig)
+	switch maxBytes, maxDelay := intValue(config["maxMessageSize"]), intValue(config["timerMaxDelaySec"]); {
+	case maxBytes > 0 && int64(len(body)) > maxBytes:
+		return invalid("body", i18n.T("{1} accepts bodies of up to {2}.", b.Name, i18n.Bytes(maxBytes)))
+	case len(message.EncodeProperties(properties)) > maxPropertyBytes:
+		return invalid("properties", i18n.T("Keys, tag and properties must not exceed {1} bytes.", maxPropertyBytes))
+	case properties[message.PropTimerDelaySec] != "" && maxDelay > 0 && delaySeconds > maxDelay:
+		return invalid("delay", i18n.T("{1} must be a number from {2} to {3}.", i18n.T("Delay in seconds"), 0, maxDelay))
+	}
+	return err
+}
+
 func checkMessageType(topicType, messageGroup string, delaySeconds int64) error {
 	switch {
 	case messageGroup != "" && delaySeconds > 0:
@@ -163,7 +178,8 @@ func (rq *request) planSend() (*plan, error) {
 	if err = cmp.Or(err, propertiesErr); err != nil {
 		return nil, err
 	}
-	body, keys, tag := strings.ReplaceAll(rq.form.Get("body"), "\r\n", "\n"), rq.form.Get("keys"), rq.form.Get("tag")
+	body := strings.ReplaceAll(rq.form.Get("body"), "\r\n", "\n")
+	keys, tag := strings.TrimSpace(rq.form.Get("keys")), strings.TrimSpace(rq.form.Get("tag"))
 	messageGroup := strings.TrimSpace(rq.form.Get("messageGroup"))
 	if t.System || body == "" || strings.ContainsFunc(keys+tag+messageGroup, unicode.IsControl) { // control characters separate properties
 		return nil, reject(http.StatusBadRequest, i18n.T("A test message needs a user topic, a body, and keys and a tag without control characters."))
@@ -189,6 +205,9 @@ func (rq *request) planSend() (*plan, error) {
 		}
 		properties[name] = value
 	}
+	if err := rq.checkSendLimits(to.broker, body, properties, delay); err != nil {
+		return nil, err
+	}
 	p.dependsOn(readerNames(t), to.messageType)
 	p.notice(doctor.Warning, i18n.T("Consumers process it like any other message."))
 	p.add(section{Facts: []tile{
@@ -204,7 +223,8 @@ func (rq *request) planSend() (*plan, error) {
 		_, _ = rand.Read(id[:])
 		properties[message.PropUniqKey] = fmt.Sprintf("%X", id)
 		stored, err := rq.Store(broker.Addr, protocol.SendHeader{
-			ProducerGroup: producerGroup, Topic: topic, DefaultTopic: message.DefaultTopic, QueueID: queue,
+			ProducerGroup: producerGroup, Topic: topic, QueueID: queue,
+			DefaultTopic:    topic, // with the usual template, the Broker would create a topic that has just been deleted
 			BornTimestampMs: rq.Clock.Now().UnixMilli(), Properties: message.EncodeProperties(properties),
 		}, []byte(body))
 		if err == nil {

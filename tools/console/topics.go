@@ -160,6 +160,7 @@ func (rq *request) topic() (*page, error) {
 		p.Actions = slices.Insert(p.Actions, 0, cell{Text: i18n.T("Send a test message…"), Link: pageURL("send", "topic", t.Name)})
 	}
 	if cfg := rq.anyTopicConfig(t); cfg != nil {
+		p.Tiles = append(p.Tiles, rq.retentionTile(t, cfg.Attributes))
 		messageType := text(messageTypeOf(cfg))
 		if delete(cfg.Attributes, attribute.MessageType); len(cfg.Attributes) > 0 {
 			messageType.Note = formatAttributes(cfg.Attributes)

@@ -35,9 +35,10 @@ var topicEditor = &editor[protocol.TopicConfig]{
 		cfg.Attributes = map[string]string{attribute.MessageType: "NORMAL"}
 		return cfg
 	},
-	attributes: func(cfg *protocol.TopicConfig) *map[string]string { return &cfg.Attributes },
-	schema:     attribute.Topic,
-	read:       (*request).topicConfigAt,
+	attributes:  func(cfg *protocol.TopicConfig) *map[string]string { return &cfg.Attributes },
+	schema:      attribute.Topic,
+	rocketdOnly: []string{attribute.DedupWindow, attribute.ExpireAfter, attribute.GroupFailover},
+	read:        (*request).topicConfigAt,
 	write: func(rq *request, addr string, cfg *protocol.TopicConfig) (string, error) {
 		return sendTo(addr, adminclient.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
 			Topic: cfg.TopicName, DefaultTopic: message.DefaultTopic, ReadQueueNums: cfg.ReadQueueNums, WriteQueueNums: cfg.WriteQueueNums,
@@ -45,9 +46,11 @@ var topicEditor = &editor[protocol.TopicConfig]{
 			Attributes: formatAttributes(cfg.Attributes),
 		}))(rq)
 	},
-	command:  updateTopicCommand,
-	risks:    topicRisks,
-	supports: (*request).supportsTopic,
+	command:   updateTopicCommand,
+	risks:     topicRisks,
+	supports:  (*request).supportsTopic,
+	harm:      (*request).previewTopicHarm,
+	retention: func(b *doctor.Broker, cfg *protocol.TopicConfig) retention { return retentionOn(b, cfg.Attributes) },
 }
 
 func topicSettings() []setting[protocol.TopicConfig] {
@@ -65,6 +68,10 @@ func topicSettings() []setting[protocol.TopicConfig] {
 		intSetting(i18n.T("Read queues"), "readQueues", 1, maxTopicQueues, func(cfg *protocol.TopicConfig) *int32 { return &cfg.ReadQueueNums }).
 			withHint(i18n.T("Normally the same as the write queues.")),
 		perm,
+		durationSetting(i18n.T("Keep at least"), "keep", attribute.ReserveTime, secondsPerHour).
+			withHint(i18n.T("Such as 30d or 36h. Extends the Broker's retention by archiving. Empty: the Broker's retention.")),
+		durationSetting(i18n.T("Expire after"), "expire", attribute.ExpireAfter, 1).
+			withHint(i18n.T("Such as 7d or 10min. Older messages are not delivered, even if unconsumed. Empty: no early expiry.")),
 	}
 }
 
@@ -127,12 +134,13 @@ func (rq *request) supportsTopic(p *plan, b *doctor.Broker, changes map[string]s
 	case rq.failed(b.Name, err):
 	case kind == attribute.Mixed && config["enableMixedMessageType"] == "false":
 		return invalid("type", i18n.T("{1} rejects MIXED topics. Set enableMixedMessageType=true in its settings first.", b.Name))
-	case changes["+"+attribute.DedupWindow] != "" && !isRocketd(config):
-		return invalid("attributes", i18n.T("{1} runs Apache RocketMQ, which does not have the attribute {2}.", b.Name, attribute.DedupWindow))
 	case changes["+"+attribute.QueueType] == attribute.BatchQueue && isRocketd(config):
 		return invalid("attributes", i18n.T("{1} runs rocketd, which has no queue.type=BatchCQ. Ordinary topics accept batches.", b.Name))
 	case kind == attribute.Lite && (config["enableLmq"] != "true" || config["enableMultiDispatch"] != "true"):
 		p.notice(doctor.Warning, i18n.T("{1} cannot serve lite topics until it is restarted with enableLmq=true and enableMultiDispatch=true.", b.Name))
+	}
+	if changes["+"+attribute.ReserveTime] != "" && rocketdVersion(b) == "" {
+		p.notice(doctor.Warning, i18n.T("{1} runs Apache RocketMQ, where reserve.time applies only to tiered storage.", b.Name))
 	}
 	return nil
 }
@@ -153,7 +161,7 @@ func (rq *request) topicSettings() (*page, error) {
 		if !rq.mayChange() {
 			return nil, errReadOnly()
 		}
-		return &page{Nav: "topics", Title: i18n.T("Create topic"), Sections: []section{topicEditor.createForm(rq, i18n.T("Topic"))}}, nil
+		return &page{Nav: "topics", Title: i18n.T("Create topic"), Sections: topicEditor.createForm(rq, i18n.T("Topic"))}, nil
 	}
 	p := &page{Nav: "topics", Title: i18n.T("Settings of {1}", name), Lead: i18n.T("Topic"), Actions: []cell{{Text: i18n.T("Back"), Link: topicLink(name).Link}}}
 	if p.Sections = topicEditor.editSections(rq, name, !rq.isBrokerTopic(name)); p.Sections == nil {

@@ -24,6 +24,13 @@ type topicRetention struct {
 	compacted                   bool
 }
 
+func retentionOf(attributes map[string]string) topicRetention {
+	return topicRetention{
+		reserveHours: positive(attributes["reserve.time"]), expirySeconds: positive(attributes["expire.after.seconds"]),
+		compacted: attributes["cleanup.policy"] == "COMPACTION",
+	}
+}
+
 // findRetention leaves out the topics that have none of the attributes.
 func findRetention(topics *protocol.TopicConfigTable) map[string]topicRetention {
 	found := map[string]topicRetention{}
@@ -31,11 +38,7 @@ func findRetention(topics *protocol.TopicConfigTable) map[string]topicRetention 
 		if topic == nil || len(topic.Attributes) == 0 {
 			continue
 		}
-		r := topicRetention{
-			reserveHours: positive(topic.Attributes["reserve.time"]), expirySeconds: positive(topic.Attributes["expire.after.seconds"]),
-			compacted: topic.Attributes["cleanup.policy"] == "COMPACTION",
-		}
-		if r != (topicRetention{}) {
+		if r := retentionOf(topic.Attributes); r != (topicRetention{}) {
 			found[name] = r
 		}
 	}
@@ -47,9 +50,18 @@ func positive(text string) int64 {
 	return max(n, 0)
 }
 
-// keptHours returns how long a Broker keeps a topic's consumed and unconsumed messages.
-func (b *Broker) keptHours(topic string, localHours int64) (consumed, unconsumed float64) {
-	r, limit := b.retention[topic], math.Inf(1)
+// KeptHours returns how long the Broker keeps the consumed and unconsumed messages of a topic with these attributes, while its
+// disk has room. +Inf means no limit.
+func (b *Broker) KeptHours(attributes map[string]string) (consumed, unconsumed float64) {
+	r := retentionOf(attributes)
+	if !b.canArchive {
+		r = topicRetention{compacted: r.compacted}
+	}
+	return b.keptHours(r, positive(b.Config["fileReservedTime"]))
+}
+
+func (b *Broker) keptHours(r topicRetention, localHours int64) (consumed, unconsumed float64) {
+	limit := math.Inf(1)
 	if r.expirySeconds > 0 {
 		limit = float64(r.expirySeconds) / time.Hour.Seconds()
 	}
@@ -107,8 +119,8 @@ func keepsLonger(t *Topic, b *Broker) *Broker {
 // difference, because it follows the size of each disk.
 func (b *Broker) keepsShorter(topic string, other *Broker) bool {
 	localHours := positive(b.Config["fileReservedTime"])
-	consumed, unconsumed := b.keptHours(topic, localHours)
-	otherConsumed, otherUnconsumed := other.keptHours(topic, localHours)
+	consumed, unconsumed := b.keptHours(b.retention[topic], localHours)
+	otherConsumed, otherUnconsumed := other.keptHours(other.retention[topic], localHours)
 	return consumed < otherConsumed || unconsumed < otherUnconsumed
 }
 
