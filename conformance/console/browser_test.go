@@ -53,14 +53,14 @@ type tab struct {
 
 type object = map[string]any
 
-// newTab opens a tab. A dialog, script error, CSP violation or request to another host fails the test.
+// newTab opens a tab with its own cookies. A dialog, script error, CSP violation or request to another host fails the test.
 func (s *site) newTab() *tab {
 	browser, err := chromium()
 	if errors.Is(err, exec.ErrNotFound) && os.Getenv("CI") == "" {
 		s.t.Skip("chromium is not on the PATH, and CHROMIUM is not set")
 	}
 	require.NoError(s.t, err)
-	ctx, closeTab := chromedp.NewContext(browser, chromedp.WithNewWindow(true))
+	ctx, closeTab := chromedp.NewContext(browser, chromedp.WithNewWindow(true), chromedp.WithNewBrowserContext())
 	require.NoError(s.t, chromedp.Do(ctx))
 	ctx, cancel := context.WithTimeout(ctx, 2*target.WaitTimeout)
 	faults := new(testkit.LogBuffer)

@@ -55,6 +55,13 @@ func withDeadLetter(change string) func(*site) (string, func()) {
 	}
 }
 
+func decidedMeanwhile(decision string) func(*site) (string, func()) {
+	return func(s *site) (string, func()) {
+		form := "broker=broker-a&id=" + s.checkedTransaction()
+		return form, s.elsewhere(form + "&change=" + decision)
+	}
+}
+
 const (
 	createApp = "createUser -u app -p password-1"
 	allowApp  = "createAcl -s User:app -r Topic:orders -a Pub -d Allow"
@@ -104,8 +111,10 @@ var confirmations = map[string]confirmation{
 		form := "broker=broker-a&id=" + s.send("orders", 0, "later", "TIMER_DELAY_SEC", "1000")
 		return form, s.elsewhere(form + "&change=recall")
 	}, outdated + "already been recalled", ""},
-	"resend": {withDeadLetter("resend"), outdated + "may have been resent before", "Sent: 1 of 1"},
-	"seen":   {withDeadLetter("seen"), outdated + "Mark 0 dead letters", "marked as seen"},
+	"commit":   {decidedMeanwhile("rollback"), outdated + "no open transaction", ""},
+	"rollback": {decidedMeanwhile("commit"), outdated + "already in its topic", ""},
+	"resend":   {withDeadLetter("resend"), outdated + "may have been resent before", "Sent: 1 of 1"},
+	"seen":     {withDeadLetter("seen"), outdated + "Mark 0 dead letters", "marked as seen"},
 	"dismiss": {func(s *site) (string, func()) {
 		s.advance(time.Hour)
 		s.await("", "billing lag of 3")
@@ -185,7 +194,7 @@ func TestRetentionIsChangedOnABusyTopic(t *testing.T) {
 		{"zh", "过期：早于新的保留时间 19 19", "数量仍在变化", ""},
 		{"en", "expired: older than the new retention 20 20", "retention 21 21 .* The numbers are changing", "which you accepted"},
 	} {
-		b.call("Network.setExtraHTTPHeaders", object{"headers": object{"Accept-Language": language.name}}, nil) // all tabs share the cookies
+		b.open("language?to=" + language.name)
 		b.open("topic-settings?name=orders")
 		b.checkLayout("retention-form-" + language.name)
 		b.tabUntil("expire", `document.activeElement.name ?? ""`)

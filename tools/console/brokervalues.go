@@ -122,15 +122,12 @@ func (rq *request) previewReservedTime(p *plan, b *doctor.Broker, config map[str
 	var h harm
 	topics, err := rq.TopicsAt(b.Addr)
 	if h.partial = rq.failed(b.Name, err); !h.partial {
-		inTime := rq.searchBudget()
 		for _, name := range slices.Sorted(maps.Keys(topics.TopicConfigTable)) {
 			cfg := topics.TopicConfigTable[name]
 			if cfg == nil || rq.isBrokerTopic(name) || !retentionOn(&next, cfg.Attributes).shorterThan(retentionOn(b, cfg.Attributes)) {
 				continue
 			}
-			if h.partial = h.partial || !inTime(); inTime() {
-				rq.countExpiring(&h, b, name, retentionOn(&next, cfg.Attributes), inTime)
-			}
+			rq.countExpiring(&h, b, name, retentionOn(&next, cfg.Attributes))
 		}
 	}
 	rq.showExpiring(p, b, was, now, h)

@@ -77,10 +77,7 @@ func updateGroupCommand(cfg *protocol.GroupConfig) []string {
 	return args
 }
 
-func groupRisks(old, next *protocol.GroupConfig) (risks []i18n.Phrase) {
-	if next.ConsumeMessageOrderly && !old.ConsumeMessageOrderly {
-		risks = append(risks, i18n.T("An ordered group does not read its POP retry topic. Switch only when no messages are in flight or waiting for a retry."))
-	}
+func groupRisks(_, next *protocol.GroupConfig) (risks []i18n.Phrase) {
 	if !next.ConsumeEnable {
 		risks = append(risks, i18n.T("The group's consumers will receive no messages from these Brokers."))
 	}

@@ -6,6 +6,7 @@ package console
 
 import (
 	"slices"
+	"strings"
 
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -38,7 +39,11 @@ func (rq *request) firstUnconsumed(mq protocol.MessageQueue, from, end int64) in
 }
 
 // countExpiring adds the messages of a topic that are older than the retention r.
-func (rq *request) countExpiring(h *harm, b *doctor.Broker, topic string, r retention, inTime func() bool) {
+func (rq *request) countExpiring(h *harm, b *doctor.Broker, topic string, r retention) {
+	if !rq.planning.inTime() {
+		h.partial = true
+		return
+	}
 	stats, err := rq.TopicStatsAt(b.Addr, topic)
 	if rq.failed(b.Name, err) {
 		h.partial = true
@@ -52,7 +57,7 @@ func (rq *request) countExpiring(h *harm, b *doctor.Broker, topic string, r rete
 			case ms == 0 || q.MinOffset >= q.MaxOffset:
 			case q.LastUpdateTimestampMs > 0 && q.LastUpdateTimestampMs < ms:
 				return q.MaxOffset
-			case !inTime():
+			case !rq.planning.inTime():
 				h.partial = true
 			default:
 				offset, _, err := rq.Span(b.Addr, mq, ms, 0)
@@ -72,11 +77,10 @@ func (rq *request) countExpiring(h *harm, b *doctor.Broker, topic string, r rete
 
 // countStored returns the messages in the queues from firstID up to, but excluding, endID.
 func (rq *request) countStored(b *doctor.Broker, topic string, firstID, endID int32) (h harm) {
-	inTime := rq.searchBudget()
 	for id := firstID; id < endID && !h.partial; id++ {
 		mq := protocol.MessageQueue{Topic: topic, BrokerName: b.Name, QueueID: id}
 		from, end, err := rq.Span(b.Addr, mq, 0, 0) // a 4.x Broker's topic statistics lack the queues that are no longer written
-		if h.partial = rq.failed(b.Name, err) || !inTime(); !h.partial {
+		if h.partial = rq.failed(b.Name, err) || !rq.planning.inTime(); !h.partial {
 			h.messages, h.unconsumed = h.messages+end-from, h.unconsumed+end-rq.firstUnconsumed(mq, from, end)
 		}
 	}
@@ -115,7 +119,7 @@ func (rq *request) showHarm(p *plan, b *doctor.Broker, effect i18n.Phrase, h har
 func (rq *request) previewTopicHarm(p *plan, b *doctor.Broker, old, next *protocol.TopicConfig) {
 	if was, now := retentionOn(b, old.Attributes), retentionOn(b, next.Attributes); now.shorterThan(was) {
 		var h harm
-		rq.countExpiring(&h, b, old.TopicName, now, rq.searchBudget())
+		rq.countExpiring(&h, b, old.TopicName, now)
 		rq.showExpiring(p, b, was, now, h)
 	}
 	readable := func(cfg *protocol.TopicConfig) int32 {
@@ -138,12 +142,14 @@ func (rq *request) showExpiring(p *plan, b *doctor.Broker, was, now retention, h
 	rq.showHarm(p, b, i18n.T("expired: older than the new retention"), h)
 }
 
-// previewGroupHarm counts the retries that a group no longer reads on one Broker once it is ordered.
+// previewGroupHarm counts the retries that a group no longer reads once it is ordered, on Apache RocketMQ and rocketd 0.3.
 func (rq *request) previewGroupHarm(p *plan, b *doctor.Broker, old, next *protocol.GroupConfig) {
 	g := rq.cluster.Group(old.GroupName)
-	if g == nil || old.ConsumeMessageOrderly || !next.ConsumeMessageOrderly {
+	readsRetries := rocketdVersion(b) != "" && !strings.HasPrefix(rocketdVersion(b), "0.3.")
+	if g == nil || readsRetries || old.ConsumeMessageOrderly || !next.ConsumeMessageOrderly {
 		return
 	}
+	p.notice(doctor.Warning, i18n.T("An ordered group does not read its POP retry topic. Switch only when no messages are in flight or waiting for a retry."))
 	var waiting int64
 	for mq, q := range g.Behind {
 		if mq.BrokerName == b.Name && message.IsRetryTopic(mq.Topic) && mq.Topic != message.RetryTopic(g.Name) {

@@ -75,7 +75,7 @@ func TestRetentionIsEnteredWithAUnit(t *testing.T) {
 	require.Equal(t, "960", s.ordersConfig().Attributes["reserve.time"])
 	for form, want := range map[string]string{
 		"keep=7": "with a unit", "keep=-1d": "with a unit", "keep=1.5d": "with a unit", "keep=90min": "whole number of hours", "expire=99999d": "24,855 days",
-		"attributes=reserve.time%3D7d": `in the field "Keep at least"`, "attributes=duplicate.window.seconds%3D1h": "from 0 to 3,600",
+		"attributes=reserve.time%3D7d": `in the field "Minimum retention"`, "attributes=duplicate.window.seconds%3D1h": "from 0 to 3,600",
 	} {
 		require.Contains(t, s.previewText(editOrders+form), want)
 	}

@@ -113,12 +113,12 @@ func (rq *request) preview() (*page, error) {
 }
 
 // buildPlan runs the form's planner. pins is empty for a preview.
-func (rq *request) buildPlan(pins map[string]any) (p *plan, digest [sha256.Size]byte, err error) {
+func (rq *request) buildPlan(pins map[string]any, stale bool) (p *plan, digest [sha256.Size]byte, err error) {
 	planner := planners[rq.form.Get("change")]
 	if planner == nil {
 		return nil, digest, errBadForm()
 	}
-	rq.planning = &planning{pins: pins}
+	rq.planning = &planning{pins: pins, stale: stale, inTime: rq.searchBudget()}
 	if p, err = planner(rq); err == nil {
 		digest, err = p.digest()
 	}
@@ -128,7 +128,7 @@ func (rq *request) buildPlan(pins map[string]any) (p *plan, digest [sha256.Size]
 // previewPlan shows the form's plan. moving means that the numbers of its previous preview were exceeded.
 func (rq *request) previewPlan(moving bool) (*page, error) {
 	pins := map[string]any{}
-	p, digest, err := rq.buildPlan(pins)
+	p, digest, err := rq.buildPlan(pins, false)
 	if err != nil {
 		return nil, err
 	}
@@ -164,13 +164,19 @@ func (rq *request) apply() (*page, error) {
 	if shown == nil || shown.user != rq.viewer.name {
 		return nil, reject(http.StatusGone, i18n.T("This preview was already confirmed or has expired. The Changes page lists what was done."))
 	}
+	began := rq.Clock.Now()
 	defer rq.useSnapshot(rq.newSnapshot(confirmationWait))()
 	rq.form = shown.form
-	p, digest, err := rq.buildPlan(maps.Clone(shown.pins))
+	stale := rq.cluster.At.Before(began)
+	p, digest, err := rq.buildPlan(maps.Clone(shown.pins), stale)
 	accepted := shown.acceptable && rq.r.PostForm.Has(acceptField)
 	exceeded := rq.planning.exceeded
 	if err != nil || digest != shown.digest || (exceeded && !accepted) {
-		return rq.askAgain(exceeded || shown.acceptable), nil
+		again := rq.askAgain(exceeded || shown.acceptable)
+		if stale {
+			again.notice(doctor.Warning, i18n.T("A server responds slowly, so the console could not read the current state. The numbers may be out of date."))
+		}
+		return again, nil
 	}
 	rq.plans.remove(id)
 	o := &outcome{Nav: "changes", Title: p.title, id: id, user: shown.user, at: rq.Clock.Now()}
@@ -179,7 +185,7 @@ func (rq *request) apply() (*page, error) {
 		return rq.askAgain(false), nil
 	}
 	if exceeded {
-		o.notice(doctor.Warning, i18n.T("The numbers had changed since the preview, which you accepted."))
+		o.notice(doctor.Warning, i18n.T("The change may have affected more messages than its preview showed, which you accepted."))
 	}
 	rq.record(p, o, err)
 	return rq.seeOther(pageURL("changes", "id", id))

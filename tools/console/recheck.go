@@ -20,6 +20,9 @@ import (
 
 // planning is the state of one run of a planner.
 type planning struct {
+	stale  bool        // the confirmation has no new snapshot, so a count may be higher than it seems
+	inTime func() bool // the time budget that all counts of the plan share
+
 	mu       sync.Mutex
 	pins     map[string]any // in a confirmation, the values of the preview
 	exceeded bool           // a number has moved further than the preview allows
@@ -44,7 +47,7 @@ func pinned[T any](rq *request, key string, current T) T {
 // it rises, the user gets a new preview, and can choose there to accept any further rise.
 func (rq *request) atMost(key string, count int64) int64 {
 	shown := pinned(rq, key, count)
-	if count > shown {
+	if count > shown || rq.planning.stale {
 		rq.exceedPreview()
 	}
 	return shown

@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
+	"rocketd/tools/doctor"
 )
 
 func planOf(page string) string {
@@ -31,6 +33,15 @@ func TestATopicThatStillGetsMessagesIsDeletedOnlyIfTheUserAcceptsThat(t *testing
 	s.order(5)
 	require.Contains(t, s.page(s.post("apply", plan+"&accept=true").Header().Get("Location")), "which you accepted")
 	require.Nil(t, s.ordersConfig())
+}
+
+func TestWithoutANewSnapshotOnlyADestructiveChangeAsksAgain(t *testing.T) {
+	s := newShop(t)
+	deletion, edit := s.plan("change=deleteGroup&name=billing&cluster=DefaultCluster", "Delete group"), s.plan(editOrders+"keep=9d", "Update topic")
+	s.console.newSnapshot = func(time.Duration) *doctor.Snapshot { return s.console.watcher.latest }
+	s.deadLetter(s.order(1))
+	require.Regexp(t, "could not read the current state.*more messages than shown", plainText(s.post("apply", deletion).Body.String()))
+	require.Equal(t, http.StatusSeeOther, s.post("apply", edit).Code)
 }
 
 func TestTrafficDoesNotOutdateAHarmlessChange(t *testing.T) {

@@ -68,9 +68,9 @@ func topicSettings() []setting[protocol.TopicConfig] {
 		intSetting(i18n.T("Read queues"), "readQueues", 1, maxTopicQueues, func(cfg *protocol.TopicConfig) *int32 { return &cfg.ReadQueueNums }).
 			withHint(i18n.T("Normally the same as the write queues.")),
 		perm,
-		durationSetting(i18n.T("Keep at least"), "keep", attribute.ReserveTime, secondsPerHour).
+		durationSetting(i18n.T("Minimum retention"), "keep", attribute.ReserveTime, secondsPerHour).
 			withHint(i18n.T("Such as 30d or 36h. Extends the Broker's retention by archiving. Empty: the Broker's retention.")),
-		durationSetting(i18n.T("Expire after"), "expire", attribute.ExpireAfter, 1).
+		durationSetting(i18n.T("Maximum retention"), "expire", attribute.ExpireAfter, 1).
 			withHint(i18n.T("Such as 7d or 10min. Older messages are not delivered, even if unconsumed. Empty: no early expiry.")),
 	}
 }
