@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/protocol"
+	"rocketd/protocol/message"
 	"rocketd/rmqtest"
 	"rocketd/tools/adminclient"
 	"rocketd/tools/console"
@@ -57,7 +58,11 @@ func withDeadLetter(change string) func(*site) (string, func()) {
 
 func decidedMeanwhile(decision string) func(*site) (string, func()) {
 	return func(s *site) (string, func()) {
-		form := "broker=broker-a&id=" + s.checkedTransaction()
+		form := "broker=broker-a&id=" + s.sendWith(message.TranPrepared, "orders", 0, "half", "TRAN_MSG", "true", "PGROUP", "shop")
+		s.until(func() string { return "a transaction check" }, func() bool {
+			s.advance(10 * time.Second)
+			return strings.Contains(s.get("message?"+form).text, "Commit…")
+		})
 		return form, s.elsewhere(form + "&change=" + decision)
 	}
 }
@@ -131,12 +136,6 @@ var confirmations = map[string]confirmation{
 		s.serve("consoleWebhookUrl", url).await("", "Send a test alert")
 		return "", func() { s.advance(5 * time.Minute) }
 	}, "has expired", ""},
-}
-
-// addConfirmation lets a feature's test file add the case of its change.
-func addConfirmation(change string, c confirmation) bool {
-	confirmations[change] = c
-	return true
 }
 
 // submit posts a form to the page that previews changes.

@@ -41,7 +41,7 @@ var attributeDescriptions = map[string]i18n.Phrase{
 	attribute.DedupWindow:               i18n.T("For how many seconds, up to 3,600, a producer's retry is not stored again."),
 	attribute.GroupFailover:             i18n.T("true sends a message group to another Broker while its own is down, which can break its order."),
 	"lite.topic.expiration":             i18n.T("Minutes after its last message until a lite topic is deleted, even if it is not consumed. -1 is never."),
-	attribute.ConsumeFrom:               i18n.T("Where the group starts in queues without an offset: earliest, latest, or a time such as 2026-01-31T08:00:00+08:00."),
+	attribute.ConsumeFrom:               i18n.T("The start in queues without an offset: earliest, latest, or a time such as 2026-01-31T08:00:00+08:00."),
 	attribute.ConsumeTopics:             i18n.T("The group's topics, separated by semicolons. It has a lag in them before its consumers start."),
 	attribute.SubscriptionHold:          i18n.T("false skips a message that only another member of the group subscribes to."),
 	"priority.factor":                   i18n.T("The percentage of pops that follow the priorities of a PRIORITY topic."),
