@@ -50,7 +50,7 @@ func parse(t *testing.T, settings history.Settings, s history.Subscription, even
 		if _, silent := f["unreported"]; !silent && words[1] == "recall" {
 			h.Discards = append(h.Discards, history.Discard{At: at, Broker: "a", Topic: "t", Cause: "recalled"})
 		}
-		op.Workload = f["workload"]
+		op.Workload, op.Key = f["workload"], f["key"]
 		_, op.Resent = f["resent"]
 		if broker, ok := f["broker"]; ok {
 			op.Queue.Broker = broker

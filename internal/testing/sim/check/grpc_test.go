@@ -3,6 +3,7 @@
 package check
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,6 +51,19 @@ func TestAMessageGroupIsOrderedAcrossQueues(t *testing.T) {
 		"1 send m class=proxied value=k outcome=unknown; 2 send n class=proxied value=k" + overtaken: Unavailable, // but not Order
 	} {
 		require.Equal(t, want, violatedBy(t, history.Subscription{Pop: true, Ordered: true}, events), events)
+	}
+}
+
+func TestOnlyDifferentKeysMayOvertakeEachOther(t *testing.T) {
+	const overtaken = "1 send m key=a; 2 send n offset=1 %[1]s; 3 consume n offset=1 %[1]s; 4 consume m key=a"
+	const shared = "1 send m key=a; 2 send n offset=1 %[1]s; 3 deliver m key=a lease=60 by=x receipt=1; 4 deliver n offset=1 %[1]s lease=60 by=y receipt=2; " +
+		"5 ack m receipt=1; 6 ack n offset=1 receipt=2; 7 stored m; 7 stored n offset=1"
+	for events, kind := range map[string]Kind{overtaken: Order, shared: Exclusion} {
+		byKey := history.Subscription{Pop: true, Ordered: true, ByKey: true}
+		require.Empty(t, violatedBy(t, byKey, fmt.Sprintf(events, "key=b")))
+		require.Equal(t, kind, violatedBy(t, byKey, fmt.Sprintf(events, "key=a")))
+		require.Equal(t, kind, violatedBy(t, byKey, fmt.Sprintf(events, "by=y")), "without a key")
+		require.Equal(t, kind, violatedBy(t, history.Subscription{Pop: true, Ordered: true}, fmt.Sprintf(events, "key=b")))
 	}
 }
 

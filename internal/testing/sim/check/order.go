@@ -30,7 +30,9 @@ func (c *checker) checkOrder() {
 			if c.owed(m) && m.send.Queue.Topic == s.Topic && m.of(history.Stored) != nil {
 				key := sequence{m.place().Queue, m.send.Tag}
 				for _, other := range sequences[key] {
-					c.checkPair(s.Group, other, m)
+					if sharesLock(s, other.send, m.send) {
+						c.checkPair(s.Group, other, m)
+					}
 				}
 				c.counts.Checks[checkedOrder]++
 				sequences[key] = append(sequences[key], m)
@@ -38,9 +40,14 @@ func (c *checker) checkOrder() {
 		}
 		c.checkKeyOrder(s)
 		if s.Pop {
-			c.checkOrderedPops(s.Group)
+			c.checkOrderedPops(s)
 		}
 	}
+}
+
+// sharesLock reports whether two messages of one queue wait for each other.
+func sharesLock(s history.Subscription, a, b *history.Op) bool {
+	return !s.ByKey || a.Key == "" || b.Key == "" || a.Key == b.Key
 }
 
 // checkKeyOrder verifies that a group has processed each message after those of its message group that were acknowledged before
@@ -94,12 +101,12 @@ func (c *checker) mayLoseLockAndOffset(ack, skipped *history.Op) bool {
 	})
 }
 
-// checkOrderedPops verifies that no consumer gets messages of a queue while another one holds some.
-func (c *checker) checkOrderedPops(group string) {
-	held := map[history.Queue]ops{}
+// checkOrderedPops verifies that no consumer gets messages of a queue, or of a key in it, while another one holds some.
+func (c *checker) checkOrderedPops(s history.Subscription) {
+	group, held := s.Group, map[history.Queue]ops{}
 	for _, next := range c.byKind[history.Deliver].by(group) {
 		holders := held[next.Queue].where(func(op *history.Op) bool { return c.holdOf(op, next).until > next.End })
-		for _, holder := range holders {
+		for _, holder := range holders.where(func(op *history.Op) bool { return sharesLock(s, op, next) }) {
 			// An ack of an earlier delivery of the same message also releases it.
 			released := c.byID[holder.Subject].by(group).of(history.Ack).has(func(op *history.Op) bool { return op.Start <= next.End })
 			if holder.Client != next.Client && !released && next.Start+next.Lease-c.ClockSkew > holder.End &&

@@ -126,6 +126,7 @@ type Op struct {
 	// Receipt is the same in a Deliver by POP and in the Ack and Extend operations that follow from it.
 	Receipt int
 	Value   string // of a Send: the message group, if its order is promised across queues
+	Key     string // of a Send or a Deliver: the message group
 	Detail  string // the server's address, and after a space the error
 
 	Deletion bool // of a Set: it deletes a topic or group, which no failure may undo
@@ -156,6 +157,7 @@ type Subscription struct {
 
 	Pop     bool
 	Ordered bool // by queue and Op.Tag
+	ByKey   bool // within a queue, only the messages of one Op.Key are ordered; those without one are ordered with all others
 	Shared  bool // several pull consumers may overwrite each other's offsets
 	Prompt  bool // a consumer is always waiting for messages
 

@@ -21,7 +21,7 @@ func keyOrder(l *load) {
 	first := protocol.NewRequest(protocol.GetPlacement, &protocol.PlacementHeader{Topic: l.topic})
 	placement.Claim{Local: l.producers.path == history.LocalProxy}.AddTo(first)
 	l.setUp(first) // only Brokers that are up can agree on the first placement
-	l.subscribe(history.Subscription{Pop: true, Ordered: true})
+	l.subscribe(history.Subscription{Pop: true, Ordered: true, ByKey: true})
 	l.receivePair(receiver{group: l.topic}, func(c *client, broker string) {
 		all, _ := c.pop(broker, protocol.PopHeader{ConsumerGroup: l.topic, Order: new(true), PollMs: popSuspend.Milliseconds(), InvisibleMs: 8000})
 		c.processInOrder(all)

@@ -42,7 +42,7 @@ func (r receiver) hold(c *client, ch *channel, m *v2.Message, lease time.Duratio
 	}
 	h := &held{group: r.group, channel: ch, system: m.SystemProperties, done: func() {}}
 	h.Op = history.Op{Kind: history.Deliver, Subject: c.grpcSubject(m), Group: cmp.Or(r.member, r.group), Queue: q, Offset: handle.Offset,
-		Lease: lease, Receipt: int(c.serial.Add(1))}
+		Lease: lease, Receipt: int(c.serial.Add(1)), Key: m.SystemProperties.GetMessageGroup()}
 	c.compareGRPC(h.Subject, m, result)
 	c.delivered(h.Op, result)
 	if r.revocable {
@@ -102,9 +102,10 @@ func (r receiver) listen(c *client, batch []*held) {
 			go r.pushUnordered(c, h)
 		}
 	case ordered:
-		failed := map[history.Queue]bool{}
+		failed := map[sequence]bool{}
 		for _, h := range batch {
-			failed[h.Queue] = failed[h.Queue] || c.misbehaves(25) || !c.acknowledge(h).ok()
+			s := sequence{h.Queue, h.Key}
+			failed[s] = failed[s] || c.misbehaves(25) || c.failsKey(&h.Op) || !c.acknowledge(h).ok()
 		}
 	default:
 		r.processBatch(c, batch)

@@ -13,7 +13,7 @@ import (
 
 func popOrdered(l *load) {
 	l.useTopic(2, "")
-	l.subscribe(history.Subscription{Pop: true, Ordered: true})
+	l.subscribe(history.Subscription{Pop: true, Ordered: true, ByKey: true})
 	l.receivePair(receiver{group: l.topic}, func(c *client, broker string) {
 		all, _ := c.pop(broker, protocol.PopHeader{ConsumerGroup: l.topic, Order: new(true), PollMs: popSuspend.Milliseconds(),
 			InvisibleMs: pick[int64](c.random, 8000, 40000)})
@@ -22,11 +22,23 @@ func popOrdered(l *load) {
 	l.produce(600*time.Millisecond, sendPlain)
 }
 
-// processInOrder acknowledges the messages of each queue up to the first failure. The rest stay invisible.
+// processInOrder acknowledges the messages of each queue and key up to the first failure. The rest stay invisible.
 // The second message fails most often, which leaves a partly acknowledged pop.
 func (c *client) processInOrder(all []*popped) {
-	failed := map[history.Queue]bool{}
+	failed := map[sequence]bool{}
 	for i, p := range all {
-		failed[p.Queue] = failed[p.Queue] || c.misbehaves(25) || i == 1 && c.misbehaves(3) || !c.ack(p)
+		s := sequence{p.Queue, p.Key}
+		failed[s] = failed[s] || c.misbehaves(25) || (i == 1 && c.misbehaves(3)) || c.failsKey(&p.Op) || !c.ack(p)
 	}
+}
+
+// sequence identifies the messages that a consumer processes in order.
+type sequence struct {
+	queue history.Queue
+	key   string
+}
+
+// failsKey makes one message group fail often, so that the others get far ahead of the committed offset.
+func (c *client) failsKey(delivery *history.Op) bool {
+	return delivery.Key == "group0" && c.misbehaves(3)
 }

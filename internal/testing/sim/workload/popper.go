@@ -52,6 +52,7 @@ func (c *client) received(broker, group string, r response) (all []*popped) {
 		}
 		p.Op = history.Op{Kind: history.Deliver, Subject: SubjectIn(m), Group: group, Queue: q, Offset: p.handle.Offset,
 			Lease: time.Duration(p.handle.InvisibleMs) * time.Millisecond, Receipt: int(c.serial.Add(1))}
+		p.Key, _ = m.Property(message.PropShardingKey)
 		c.delivered(p.Op, r)
 		all = append(all, p)
 	}

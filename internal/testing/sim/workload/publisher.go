@@ -76,8 +76,8 @@ func (c *client) toGRPC(m *outgoing) *v2.Message {
 	}
 	if roles[c.topic].messageType == "FIFO" {
 		system.MessageType, system.MessageGroup = v2.MessageType_FIFO, new(fmt.Sprint("group", c.intN(8)))
-		if c.topic == KeyOrder {
-			m.Value = system.GetMessageGroup()
+		if m.Key = system.GetMessageGroup(); c.topic == KeyOrder {
+			m.Value = m.Key
 		}
 	}
 	if m.sysFlag&message.FlagCompressed != 0 {
