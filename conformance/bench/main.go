@@ -22,6 +22,7 @@ import (
 	"rocketd/conformance/bench/mixed"
 	"rocketd/conformance/bench/natsbench"
 	"rocketd/conformance/bench/neighbour"
+	"rocketd/conformance/bench/orderbench"
 	"rocketd/conformance/bench/sqlbench"
 	"rocketd/conformance/bench/startbench"
 	"rocketd/conformance/bench/storebench"
@@ -57,6 +58,7 @@ var benchmarks = []benchmark{
 	{"sql", "SQL92 filtering, compared with Apache RocketMQ", sqlbench.Main, nil},
 	{"lite", "lite topics, compared with Apache RocketMQ", litebench.Main, nil},
 	{"traces", "CPU cost of message traces for gRPC clients", tracebench.Main, nil},
+	{"order", "an ordered consumer with 1,000 keys, compared with Apache RocketMQ and 0.3.0", orderbench.Main, nil},
 	{"topics", "cost of one more topic or consumer group among 1,000 to 100,000", topicbench.Main, nil},
 	{"ha", "master-slave replication, compared with Apache RocketMQ", habench.Main, nil},
 	{"failover", "failover time, replicated sends and client pauses, compared with Apache RocketMQ", failoverbench.Main, nil},
