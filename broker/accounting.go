@@ -24,6 +24,7 @@ func (b *Broker) connectAccounting(cfg *Config) {
 			popped := b.pops.Outstanding(q)
 			return popped.Inflight, popped.OrderedEnd
 		},
+		KeyWindow: b.pops.KeyWindow,
 		FirstUnacked: func(q pop.Queue) (consumption.Popped, bool) {
 			first, ok := b.pops.FirstUnacked(q)
 			return consumption.Popped(first), ok

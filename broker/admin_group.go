@@ -124,7 +124,8 @@ func (b *Broker) groupConfig(_ context.Context, c *remoting.Call, req *protocol.
 	if err := b.checkRejoined(c.Request().Code); err != nil { // with the defaults, a Proxy would pop an ordered group's messages as unordered
 		return nil, err
 	}
-	cfg, ok := b.clients.FindGroup(req.Group)
+	topics, _ := c.Request().Field(attribute.GroupTopicsField)
+	cfg, ok := b.clients.FindGroupFor(req.Group, topics)
 	if !ok {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "No group in this broker")
 	}

@@ -42,7 +42,7 @@ func (m *RequestMode) UnmarshalText(text []byte) error {
 func (b *Broker) newAssignment() *assignment.Service {
 	return &assignment.Service{
 		BrokerName: b.cfg.Load().BrokerName, MaxQueues: maxTopicQueues, Topics: b.topics, Modes: b.replication.Modes, Consumers: b.clients.Consumers,
-		FindGroup: b.clients.FindGroup, RemoteQueues: b.registrar.RemoteQueues,
+		FindGroup: b.clients.FindGroupFor, RemoteQueues: b.registrar.RemoteQueues,
 		Settings: func() assignment.Settings {
 			cfg := b.cfg.Load()
 			return assignment.Settings{

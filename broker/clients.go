@@ -74,7 +74,7 @@ func (b *Broker) newClients() *clients.Manager {
 			b.positions.Subscribe(peerID, consumers)
 			b.monitor.Subscribed(consumers)
 		},
-		CreateGroups:    func(names ...string) error { return b.positions.EnsureGroups(names) },
+		CreateGroups:    func(names []string, ordered func(string) bool) error { return b.positions.EnsureGroups(names, ordered) },
 		OnTopicsChanged: func() { b.registrar.TopicsChanged() },
 		OnProducerLeft:  func(c *remoting.Call) { b.dedup.Window.Left(bornHost(c)) },
 		OnScan:          func() { b.dedup.Sweep(); b.accounting.Sample() },

@@ -103,7 +103,7 @@ func (b *Broker) updateConsumerOffset(_ context.Context, c *remoting.Call, req *
 		if c.Inline() {
 			return nil, remoting.OffReader // creating the group writes to the disk
 		}
-		_, groupExists = b.clients.FindGroup(req.ConsumerGroup)
+		_, groupExists = b.clients.FindGroupFor(req.ConsumerGroup, req.Topic)
 	}
 	if !groupExists {
 		return resp, protocol.Errorf(protocol.SubscriptionGroupNotExist, "Group %s not exist!", req.ConsumerGroup)

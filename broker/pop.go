@@ -81,7 +81,7 @@ func (b *Broker) newPops(cfg *Config) *pop.Service {
 		Clock: b.clock, Log: b.deps.Log.With().Str("part", "pop").Logger(), Random: b.rand.Int32N,
 
 		Retained: b.archive.Retained, Archived: b.archivedMessage,
-		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroup, Reject: b.clients.RejectPop, HandingOver: b.handingOver,
+		Role: b.replication, Cluster: b.cluster, FindGroup: b.clients.FindGroupFor, Reject: b.clients.RejectPop, HandingOver: b.handingOver,
 		AckLite: func(h *protocol.AckHeader) (bool, error) { return b.lite.Ack(h) },
 		ChangeLite: func(h *protocol.ChangeInvisibleHeader) (*protocol.ChangeInvisibleResult, bool, error) {
 			return b.lite.ChangeInvisibleTime(h)

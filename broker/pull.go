@@ -371,7 +371,7 @@ func (b *Broker) checkPull(c *remoting.Call, cfg *Config, h *protocol.PullHeader
 		return nil, nil, b.rejectPull(h, forbidden(c, failure.LitePullDisabled, "the broker[%s] for lite pull consumer is forbidden", cfg.BrokerIP1),
 			"litePullMessageEnable=true allows them")
 	}
-	group, ok := b.clients.FindGroup(h.ConsumerGroup)
+	group, ok := b.clients.FindGroupFor(h.ConsumerGroup, h.Topic)
 	if !ok {
 		return nil, nil, b.rejectPull(h, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group [%s] does not exist, %s", h.ConsumerGroup, faq), "mqadmin updateSubGroup creates the group")
 	}

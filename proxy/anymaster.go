@@ -19,6 +19,7 @@ import (
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
+	"rocketd/proxy/internal/backend"
 	"rocketd/proxy/internal/watch"
 )
 
@@ -138,7 +139,7 @@ func (r *receiveCall) notify(ctx context.Context, broker string, poll time.Durat
 	if r.lite {
 		h.LiteConsumer, h.ClientID = new(true), r.c.name
 	} else {
-		group, err := r.server.Brokers.Group(ctx, r.group, broker)
+		group, err := r.server.Brokers.Group(backend.WithGroupTopics(ctx, r.topic), r.group, broker)
 		if err != nil {
 			return watch.Notification{Err: err}
 		}

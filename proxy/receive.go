@@ -221,7 +221,7 @@ func (r *receiveCall) joinGroup(ctx context.Context) (*protocol.GroupConfig, err
 	if brokers == nil {
 		brokers = []string{r.broker}
 	}
-	group, err := r.server.Brokers.Group(ctx, r.group, brokers...)
+	group, err := r.server.Brokers.Group(backend.WithGroupTopics(ctx, r.topic), r.group, brokers...)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +247,7 @@ func (r *receiveCall) pop(ctx context.Context, req *v2.ReceiveMessageRequest, gr
 		return r.popByMode(ctx, req, group, invisibleMs, poll)
 	}
 	return r.popFromAny(ctx, poll, func(ctx context.Context, r *receiveCall, poll time.Duration) (*protocol.Command, error) {
-		group, err := r.server.Brokers.Group(ctx, r.group, r.broker) // each Broker has its own configuration
+		group, err := r.server.Brokers.Group(backend.WithGroupTopics(ctx, r.topic), r.group, r.broker) // each Broker has its own configuration
 		if err != nil {
 			return nil, err
 		}

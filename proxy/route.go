@@ -13,6 +13,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"rocketd/protocol"
+	"rocketd/proxy/internal/backend"
 )
 
 func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
@@ -140,7 +141,7 @@ func (s *Server) assignments(ctx context.Context, req *v2.QueryAssignmentRequest
 	if err != nil {
 		return nil, err
 	}
-	config, err := s.Brokers.Group(ctx, group, s.Brokers.Homes(ctx, []string{name})...)
+	config, err := s.Brokers.Group(backend.WithGroupTopics(ctx, name), group, s.Brokers.Homes(ctx, []string{name})...)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 	"rocketd/internal/base/run"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
+	"rocketd/proxy/internal/backend"
 )
 
 // applySettings registers a client with the Brokers and responds with its effective settings.
@@ -202,14 +203,15 @@ func (s *Server) effectiveSettings(ctx context.Context, c *client, requested *v2
 		return settings, nil
 	}
 	sub := settings.GetSubscription()
-	group, err := s.Brokers.Group(ctx, sub.GetGroup().GetName(), s.Brokers.Homes(ctx, topicsOf(requested))...)
+	topics := topicsOf(requested)
+	group, err := s.Brokers.Group(backend.WithGroupTopics(ctx, topics...), sub.GetGroup().GetName(), s.Brokers.Homes(ctx, topics)...)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkLiteMode(requested.GetClientType(), group); err != nil {
 		return nil, err
 	}
-	if topics := topicsOf(requested); boundTopic(group) != "" && len(topics) > 0 {
+	if boundTopic(group) != "" && len(topics) > 0 {
 		if err := checkBoundTopic(group, topics[0]); err != nil {
 			return nil, err
 		}

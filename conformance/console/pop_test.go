@@ -51,7 +51,7 @@ func TestAFIFOTopicWithAnUnorderedGroup(t *testing.T) {
 	s.advance(2 * time.Minute)
 	require.NotContains(t, s.await("", "The oldest message has waited for [2-9] min").text, "not delivered", "an unordered group reads its retries")
 	s.mustAdmin("updateSubGroup -g billing --keep -o true")
-	require.NotContains(t, s.await("", "1 retry is not delivered", "does not read %RETRY%billing_orders").text, "out of order")
+	require.NotContains(t, s.await("", "The oldest message has waited for [2-9] min").text, "not delivered", "so does an ordered one")
 }
 
 func TestTwoGroupsWithOneRetryTopic(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/stretchr/testify/require"
 
 	"rocketd/compat/fastjson"
@@ -130,6 +131,16 @@ var stallFaults = []fault{
 		s.send(2)
 		s.simpleConsumer(1, time.Hour, ignore)
 	}},
+	{name: "an unacknowledged message blocks its key", want: stalled, level: critical, says: `Its message group is "order-7"`, inject: func(s *scene) {
+		s.create("-r 2 -w 2 -a +message.type=FIFO", "-o true")
+		s.sendKeyed("order-7", 2)
+		s.simpleConsumer(1, time.Hour, ignore)
+	}},
+	{name: "a stuck key fills the window", want: stalled, level: critical, says: `"order-7" has 4,096 of its 4,096 messages`, inject: func(s *scene) {
+		s.create("-r 2 -w 2 -a +message.type=FIFO", "-o true")
+		s.sendKeyed("order-7", 4100)
+		s.simpleConsumer(1, time.Hour, ignore)
+	}},
 	{name: "processing takes longer than the invisible time", want: "acks-late/GROUP", level: warning, says: "came too late", inject: func(s *scene) {
 		s.create("", "")
 		s.send(1)
@@ -199,4 +210,20 @@ var stallFaults = []fault{
 		})
 		s.send(4)
 	}},
+}
+
+// sendKeyed stores messages of one message group in queue 0.
+func (s *scene) sendKeyed(key string, count int) {
+	p := s.producer(producer.WithQueueSelector(producer.NewManualQueueSelector()))
+	for ; count > 0; count -= 100 {
+		var batch []*primitive.Message
+		for range min(count, 100) {
+			m := s.message()
+			m.WithProperty("__SHARDINGKEY", key)
+			m.Queue = &primitive.MessageQueue{Topic: s.topic, BrokerName: "broker-a"}
+			batch = append(batch, m)
+		}
+		_, err := p.SendSync(s.t.Context(), batch...)
+		require.NoError(s.t, err)
+	}
 }

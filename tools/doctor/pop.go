@@ -152,15 +152,15 @@ func fifoConsumedConcurrently(g *Group) *Finding {
 	}
 }
 
-// stranded reports whether a queue holds old retries of a group that is now ordered and so does not read its retry
-// topics.
+// stranded reports whether a queue holds old retries of a group that is now ordered, on a Broker where it then does not read
+// its retry topics.
 func (s *Snapshot) stranded(g *Group, mq protocol.MessageQueue) bool {
 	b := s.serving[mq.BrokerName]
 	if b == nil || g.Behind[mq].Oldest < s.limits.MessageAge || !isPopRetryOf(g.Name, mq.Topic) {
 		return false
 	}
 	cfg := b.consume.groups[g.Name]
-	return cfg != nil && cfg.ConsumeMessageOrderly
+	return cfg != nil && cfg.ConsumeMessageOrderly && (b.report == nil || b.report.Consumption == nil || !b.report.Consumption.OrderedRetries)
 }
 
 func retriesStranded(s *Snapshot, g *Group) *Finding {

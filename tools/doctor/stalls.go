@@ -75,11 +75,13 @@ func (s *Snapshot) explainStalls(g *Group) {
 			continue
 		}
 		still := s.stillFor(g, q)
-		if q.early = s.explainEarly(g, mq, q, still); !s.suspect(q) {
-			continue
+		if q.early = s.explainEarly(g, mq, q, still); s.suspect(q) {
+			if q.stall = foreignLock(g, q); q.stall == nil && s.waitsForConsumer(q) && still >= s.limits.MessageAge {
+				q.stall = s.explainStall(g, mq, q, still)
+			}
 		}
-		if q.stall = foreignLock(g, q); q.stall == nil && s.waitsForConsumer(q) && still >= s.limits.MessageAge {
-			q.stall = s.explainStall(g, mq, q, still)
+		if q.stall == nil {
+			q.stall = s.hotKey(q)
 		}
 		if q.stall == nil || q.stall.cause == ownOffsets {
 			continue
@@ -116,7 +118,7 @@ func (s *Snapshot) explainEarly(g *Group, mq protocol.MessageQueue, q *Queue, st
 // explainStall returns nil if there is no evidence that more than slowness is wrong.
 func (s *Snapshot) explainStall(g *Group, mq protocol.MessageQueue, q *Queue, still time.Duration) *stall {
 	if q.seen != nil && q.seen.Pop {
-		return unacknowledged(g, q)
+		return unacknowledged(g, q).nameKeys(&q.seen.Keys)
 	}
 	var holder *member
 	if s.At.Sub(g.reported.at) <= still { // older reports describe another message

@@ -48,6 +48,7 @@ type Sources struct {
 	SlaveRead                   func() bool // slaveReadEnable
 	IsSystemTopic, IsLightQueue func(topic string) bool
 	FirstUnacked                func(pop.Queue) (consumption.Popped, bool)
+	KeyWindow                   func(pop.Queue) diagnostics.KeyWindow
 
 	// balance.Deps documents these.
 	Popped               func(pop.Queue) (inflight, orderedEnd int64)
@@ -126,7 +127,7 @@ func (s *Service) Connect(src Sources, charts *history.Recorder) {
 	s.consumption = consumption.New(consumption.Deps{
 		Clock: s.clock, BrokerName: src.BrokerName, Store: func() *store.Store { return s.store }, Stats: src.Stats,
 		Topics: src.Topics, Groups: src.Groups, Offsets: src.Offsets, Consumers: src.Consumers, Locks: src.Locks,
-		BroadcastOffsets: src.Positions.BroadcastOffsets, IsSystemTopic: src.IsSystemTopic, Popped: src.FirstUnacked,
+		BroadcastOffsets: src.Positions.BroadcastOffsets, IsSystemTopic: src.IsSystemTopic, Popped: src.FirstUnacked, KeyWindow: src.KeyWindow,
 	})
 	// The record of rejections outlives a role change, and has the previous Broker's metadata until now.
 	s.rejections.SetMetadata(diagnostics.Metadata{HasTopic: s.hasTopic, HasGroup: s.hasGroup, OnSendRejected: charts.CountRejected})

@@ -42,7 +42,7 @@ type Service struct {
 	Modes     *metadata.RequestModes
 	Consumers *clients.Consumers
 
-	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group
+	FindGroup func(name, topic string) (*protocol.GroupConfig, bool) // may create the group
 	// RemoteQueues returns the queues that a topic has on other Brokers, from a cache.
 	RemoteQueues func(ctx context.Context, topic string) (queues []protocol.QueueData, known bool)
 }
@@ -62,7 +62,7 @@ func (s *Service) SetRequestMode(_ context.Context, c *remoting.Call, _ *protoco
 	if _, ok := s.Topics.Get(mode.Topic); !ok {
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic[%s] not exist", mode.Topic)
 	}
-	if _, ok := s.FindGroup(mode.ConsumerGroup); !ok {
+	if _, ok := s.FindGroup(mode.ConsumerGroup, mode.Topic); !ok {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group does not exist")
 	}
 	return nil, s.Modes.Put(mode)

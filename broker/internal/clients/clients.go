@@ -59,7 +59,7 @@ type Deps struct {
 	IsSlave          func() bool // may be nil
 
 	// creates those of the groups that are missing, with default settings
-	CreateGroups func(names ...string) error
+	CreateGroups func(names []string, ordered func(name string) bool) error
 	// called with a heartbeat's consumers; may block on the disk
 	OnSubscribe func(peerID uint64, consumers []protocol.ConsumerData)
 	// called after retry topics were created or changed

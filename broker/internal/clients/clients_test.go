@@ -55,7 +55,7 @@ func newFixture(t *testing.T) *fixture {
 		ParseBody:   func(c *remoting.Call, into any) error { return fastjson.Unmarshal(c.Request().Body, into) },
 		OnSubscribe: func(uint64, []protocol.ConsumerData) {}, OnTopicsChanged: func() {}, OnScan: func() {},
 	})
-	f.CreateGroups = func(names ...string) (err error) {
+	f.CreateGroups = func(names []string, _ func(string) bool) (err error) {
 		for i := 0; i < len(names) && err == nil; i++ {
 			_, err = f.Groups.Ensure(protocol.NewGroupConfig(names[i]))
 		}

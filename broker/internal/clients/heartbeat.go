@@ -265,13 +265,16 @@ func (m *Manager) hasOrderTopic(subs []protocol.SubscriptionData) bool {
 // If a group subscribes to an ordered topic, its retry topic is ordered too. A group with an invalid name, or any new
 // group while auto-creation is disabled, is skipped; as in Java, its clients get the error when they pull.
 func (m *Manager) createForConsumers(consumers []protocol.ConsumerData) error {
-	var groups []string
+	var groups, fifo []string
 	for _, data := range consumers {
 		if _, ok := m.Groups.Get(data.GroupName); !ok && m.mayCreateGroup(data.GroupName) {
 			groups = append(groups, data.GroupName)
+			if slices.ContainsFunc(data.SubscriptionDataSet, func(sub protocol.SubscriptionData) bool { return m.needsOrder(sub.Topic) }) {
+				fifo = append(fifo, data.GroupName)
+			}
 		}
 	}
-	if err := m.CreateGroups(groups...); err != nil {
+	if err := m.CreateGroups(groups, func(name string) bool { return slices.Contains(fifo, name) }); err != nil {
 		return err
 	}
 	var topics, ordered []*protocol.TopicConfig
@@ -326,10 +329,20 @@ func (m *Manager) mayCreateGroup(name string) bool {
 
 // FindGroup returns a consumer group, and auto-creates it if that is enabled and the name is valid.
 func (m *Manager) FindGroup(name string) (*protocol.GroupConfig, bool) {
+	return m.FindGroupFor(name, "")
+}
+
+func (m *Manager) needsOrder(topics ...string) bool {
+	return attribute.NeedsOrder(topics, m.Topics.Get)
+}
+
+// FindGroupFor is FindGroup for a consumer of some topics, which are separated by commas. A new group of a FIFO topic is ordered.
+func (m *Manager) FindGroupFor(name, topics string) (*protocol.GroupConfig, bool) {
 	if cfg, ok := m.Groups.Get(name); ok || !m.mayCreateGroup(name) {
 		return cfg, ok
 	}
-	if err := m.CreateGroups(name); err != nil {
+	ordered := m.needsOrder(strings.Split(topics, ",")...)
+	if err := m.CreateGroups([]string{name}, func(string) bool { return ordered }); err != nil {
 		m.Log.Error().Err(err).Str("group", name).Msg("failed to auto-create the consumer group")
 		return nil, false
 	}

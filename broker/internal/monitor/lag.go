@@ -222,7 +222,12 @@ func (r *lagScrape) queue(sum *lagSum, topic *protocol.TopicConfig, p *metadata.
 	pulled = max(pulled, popped.OrderedEnd) // ordered POP does not advance the offset until messages are acknowledged
 	sum.lag, sum.inflight, sum.owed = sum.lag+popped.Inflight, sum.inflight+popped.Inflight, sum.owed+popped.Inflight
 	if q := (queueOffsets{id, committed, pulled, r.owedFrom(topic, p, id, start, end)}); sum.estimate == nil {
-		sum.add(q, func(offset int64) int64 { return max(end-offset, 0) })
+		sum.add(q, func(offset int64) int64 {
+			if offset <= committed {
+				offset += popped.AckedAhead
+			}
+			return max(end-offset, 0)
+		})
 	} else {
 		r.addFiltered(sum, q, start, end)
 	}

@@ -38,6 +38,7 @@ type Popped struct {
 	Inflight   int64 // the number of unacknowledged messages from unordered pops
 	Oldest     int64 // the lowest offset of those in-flight messages, or math.MaxInt64
 	OrderedEnd int64 // the offset after the last in-flight message of an ordered pop, or 0
+	AckedAhead int64 // the number of messages behind the committed offset that an ordered pop has finished
 }
 
 // Deps are the sources that a Monitor reads.

@@ -27,7 +27,7 @@ const (
 
 // EnsureGroups auto-creates the groups that are missing. Soon after a loss, a consumer's group may have been lost with the messages,
 // so it is owed all that followed.
-func (t *Tracker) EnsureGroups(names []string) error {
+func (t *Tracker) EnsureGroups(names []string, ordered func(name string) bool) error {
 	if len(names) == 0 {
 		return nil
 	}
@@ -40,7 +40,9 @@ func (t *Tracker) EnsureGroups(names []string) error {
 		if old != nil {
 			return nil
 		}
-		return protocol.NewGroupConfig(name).WithStart(created[name])
+		cfg := protocol.NewGroupConfig(name)
+		cfg.ConsumeMessageOrderly = ordered(name)
+		return cfg.WithStart(created[name])
 	})
 }
 

@@ -93,7 +93,7 @@ func (s *Service) checkAccess(c *remoting.Call, groupName, topicName string, que
 	if queueID >= topic.ReadQueueNums {
 		return nil, rpc.IllegalQueueID(protocol.InvalidParameter, c.RemoteAddr(), topic, queueID)
 	}
-	group, ok := s.FindGroup(groupName)
+	group, ok := s.FindGroup(groupName, topicName)
 	if !ok {
 		return nil, s.Reject(groupName, topicName, protocol.Errorf(protocol.SubscriptionGroupNotExist, "subscription group [%s] does not exist, %s", groupName, rpc.FAQ),
 			"mqadmin updateSubGroup creates the group")

@@ -7,6 +7,7 @@ package pop
 
 import (
 	"hash/fnv"
+	"strings"
 
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/hold"
@@ -20,6 +21,8 @@ const (
 	readsAhead = 8
 	// A pop that finds only locked keys stops after so many reads or bytes, and continues when it has unlocked the queue.
 	maxFillReads, maxFillBytes = 2 * WindowSize / MaxMessages, 16 << 20
+	// maxNameBytes limits a message group in a report.
+	maxNameBytes = 256
 )
 
 // locksKeys reports whether an ordered group locks the keys of a topic instead of its queues.
@@ -42,7 +45,7 @@ func hashOf(messageGroup string) uint64 {
 	return h.Sum64()
 }
 
-// messageGroupAt returns the message group of a stored message, or "" if it cannot be read.
+// messageGroupAt returns the start of a stored message's message group, or "" if it cannot be read.
 func (s *Service) messageGroupAt(q Queue, offset int64) (name string) {
 	batch, err := s.store.Get(store.GetRequest{Topic: q.Topic, QueueID: q.QueueID, Offset: offset, MaxMsgs: 1, Bounded: true, End: offset + 1, NoWait: true})
 	if err != nil {
@@ -50,7 +53,7 @@ func (s *Service) messageGroupAt(q Queue, offset int64) (name string) {
 	}
 	defer batch.Release()
 	_ = batch.Each(func(rec []byte) { name = messageGroupOf(rec) }) // the name stays empty
-	return name
+	return strings.ToValidUTF8(name[:min(len(name), maxNameBytes)], "")
 }
 
 func (t *request) view() view { return view{t.h.ExpressionType, t.h.Expression, t.byKey} }

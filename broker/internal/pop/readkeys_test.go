@@ -17,6 +17,7 @@ import (
 	"rocketd/compat/fastjson"
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/model/attribute"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -232,8 +233,8 @@ func TestAFullWindowNamesItsKey(t *testing.T) {
 	f.ackAll(f.expect(32, "b1")...)
 	f.send("K", "hot3", "b2")
 	f.expect(32, "")
-	first, blocking := f.StuckKeys(keysQueue)
-	require.Equal(t, []string{"a", "hot"}, []string{first, blocking})
+	want := diagnostics.KeyWindow{MessageGroup: "a", Blocking: "hot", BlockingCount: WindowSize - 1, WindowCount: WindowSize, WindowFull: true}
+	require.Equal(t, want, f.KeyWindow(keysQueue))
 	f.ackAll(hot...)
 	f.expect(1, "hot2")
 	f.expect(1, "b2")

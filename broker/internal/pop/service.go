@@ -102,7 +102,7 @@ type Deps struct {
 	// HandingOver reports whether the next master may not learn of a pop. A woken pop then times out.
 	HandingOver func() bool
 
-	FindGroup func(name string) (*protocol.GroupConfig, bool) // may create the group
+	FindGroup func(name, topic string) (*protocol.GroupConfig, bool) // may create the group
 	// Reject logs a rejected pop with its remedy, and returns err.
 	Reject       func(group, topic string, err error, remedy string) error
 	Filter       func(h *protocol.PopHeader) (Filter, error)
@@ -226,11 +226,12 @@ type Outstanding struct {
 	Inflight   int64 // the number of unacknowledged messages from unordered pops
 	Oldest     int64 // the lowest offset of those in-flight messages, or math.MaxInt64
 	OrderedEnd int64 // the offset after the last in-flight message of an ordered pop, or 0
+	AckedAhead int64 // the number of messages behind the committed offset that an ordered pop has finished
 }
 
 // Outstanding returns what a group has popped from a queue and not acknowledged.
 func (s *Service) Outstanding(q Queue) Outstanding {
-	return Outstanding{int64(s.inflight.Count(q)), s.inflight.Oldest(q), s.orders.HeldEnd(q)}
+	return Outstanding{int64(s.inflight.Count(q)), s.inflight.Oldest(q), s.orders.HeldEnd(q), s.orders.Finished(q)}
 }
 
 // RedeliveryMs returns when a popped message is delivered again, or 0 if it is not in flight in an unordered pop.
@@ -252,20 +253,19 @@ func (s *Service) FirstUnacked(q Queue) (Unacked, bool) {
 	}
 	offset, unblockMs, deliveries := s.orders.FirstUnacked(q)
 	committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
-	return Unacked{offset, unblockMs, max(out.OrderedEnd-offset-s.orders.Finished(q), min(out.OrderedEnd, 1)), deliveries}, deliveries > 0 && offset >= committed
+	return Unacked{offset, unblockMs, max(out.OrderedEnd-offset-out.AckedAhead, min(out.OrderedEnd, 1)), deliveries}, deliveries > 0 && offset >= committed
 }
 
-// StuckKeys names message groups in a queue in which a group locks keys: that of the first unacknowledged message, and the one with the
-// most messages in the window, if the other message groups wait for room in it. Either may be empty. It reads the two messages.
-func (s *Service) StuckKeys(q Queue) (first, blocking string) {
-	offset, exists := s.orders.blocker(q)
-	if offset >= 0 {
-		blocking = s.messageGroupAt(q, offset)
+// KeyWindow describes the window of a queue in which a group locks keys. It reads up to two messages.
+func (s *Service) KeyWindow(q Queue) diagnostics.KeyWindow {
+	d, first, blocking := s.orders.describe(q)
+	if first >= 0 {
+		d.MessageGroup = s.messageGroupAt(q, first)
 	}
-	if offset, _, deliveries := s.orders.FirstUnacked(q); exists && deliveries > 0 {
-		first = s.messageGroupAt(q, offset)
+	if blocking >= 0 {
+		d.Blocking = s.messageGroupAt(q, blocking)
 	}
-	return first, blocking
+	return d
 }
 
 // Overdue reports whether the revive service is about to redeliver a popped message without more time passing.

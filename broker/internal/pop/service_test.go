@@ -96,7 +96,7 @@ func newFixtureWith(t *testing.T, clock clockwork.Clock) *fixture {
 		Parked: longpoll.New(clock), Stats: stats.New(clock, message.IsSystemTopic), Clock: clock, Random: func(int32) int32 { return 0 },
 		Positions: noStarts{}, Role: master{}, Accounting: noAccounting{}, HandingOver: func() bool { return false },
 
-		FindGroup: func(name string) (*protocol.GroupConfig, bool) { return protocol.NewGroupConfig(name), true },
+		FindGroup: func(name, _ string) (*protocol.GroupConfig, bool) { return protocol.NewGroupConfig(name), true },
 		Filter:    func(*protocol.PopHeader) (Filter, error) { return Filter{}, nil },
 		Schedule:  func(*message.Message, string) error { return nil },
 	})

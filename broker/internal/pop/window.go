@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"rocketd/internal/base/minheap"
+	"rocketd/internal/model/diagnostics"
 )
 
 // WindowSize is the most unacknowledged messages that a window holds. Acknowledged and filtered messages take no room.
@@ -248,14 +249,19 @@ func (o *Orders) Finished(q Queue) int64 {
 	return 0
 }
 
-// blocker returns the first message of the key that has the most messages in a window, if the window takes no more and has
-// none to deliver. It returns -1 otherwise.
-func (o *Orders) blocker(q Queue) (offset int64, exists bool) {
+// describe returns the counts of a window, and the offsets of the messages that have its two names, or -1.
+func (o *Orders) describe(q Queue) (d diagnostics.KeyWindow, first, blocking int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	w := o.windows[q]
-	if w == nil || w.size == 0 || w.room() > 0 || len(w.ready) > 0 {
-		return -1, w != nil
+	if w == nil || w.size == 0 {
+		return d, -1, -1
 	}
-	return slices.MaxFunc(w.oldest, func(a, b *key) int { return len(a.pending) - len(b.pending) }).pending[0], true
+	// A window whose only free places are those of one response's acks counts as full.
+	if d.WindowFull = w.size > WindowSize-MaxMessages; (!d.WindowFull && !w.closed) || len(w.ready) > 0 {
+		return diagnostics.KeyWindow{}, w.start(), -1
+	}
+	largest := slices.MaxFunc(w.oldest, func(a, b *key) int { return len(a.pending) - len(b.pending) })
+	d.BlockingCount, d.WindowCount = len(largest.pending), w.size
+	return d, w.start(), largest.pending[0]
 }

@@ -79,6 +79,7 @@ var Group = Schema{
 	ConsumeFrom:                         {valid: checkConsumeFrom},
 	ConsumeTopics:                       {valid: checkConsumeTopics},
 	ConsumeTags:                         {valid: checkConsumeTags},
+	OrderBy:                             {values: []string{OrderByKey, OrderByQueue}},
 	"priority.factor":                   {number: true, min: 0, max: 100},
 	"lite.bind.topic":                   {},
 	"lite.sub.model":                    {values: []string{"Shared", "Exclusive"}},

@@ -8,6 +8,8 @@ package diagnostics
 type Consumption struct {
 	Groups map[string]*GroupProgress `json:"groups,omitempty"`
 	Unread []UnreadTopic             `json:"unread,omitempty"`
+	// OrderedRetries says that ordered groups read their POP retry topics, which they do not on Apache RocketMQ and 0.3.0.
+	OrderedRetries bool `json:"orderedRetries,omitempty"`
 }
 
 // GroupProgress describes one consumer group on one Broker.
@@ -69,6 +71,18 @@ type QueueProgress struct {
 	Pop        bool  `json:"pop,omitempty"`        // the group has popped the message at Next
 	VisibleMs  int64 `json:"visibleMs,omitempty"`  // the time until it is redelivered
 	Deliveries int32 `json:"deliveries,omitempty"` // how often an ordered pop has delivered it
+
+	Keys KeyWindow `json:"keys,omitzero"`
+}
+
+// KeyWindow describes a queue in which an ordered group locks message groups.
+type KeyWindow struct {
+	MessageGroup string `json:"messageGroup,omitempty"` // of the first unacknowledged message
+	// Blocking is the message group with the most messages in the window, if that takes no more and has none to deliver.
+	Blocking      string `json:"blocking,omitempty"`
+	BlockingCount int    `json:"blockingCount,omitempty"`
+	WindowCount   int    `json:"windowCount,omitempty"`
+	WindowFull    bool   `json:"windowFull,omitempty"` // otherwise it ends at a message without a message group
 }
 
 // Unmatched is a subscription that matches none of its topic's newest messages.

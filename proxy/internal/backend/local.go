@@ -20,6 +20,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -145,7 +146,9 @@ func (l *Local) Group(ctx context.Context, name string, brokers ...string) (*pro
 		}
 		return l.remote.Group(ctx, name) // this slave's master is down, but the client may consume from others
 	}
-	return protocol.NewGroupConfig(name), nil
+	group := protocol.NewGroupConfig(name) // as the Broker will create it
+	group.ConsumeMessageOrderly = attribute.NeedsOrder(groupTopics(ctx), l.broker.Topic)
+	return group, nil
 }
 
 // Place is one Broker in a topic route, with the hosts of its master and then its slaves.

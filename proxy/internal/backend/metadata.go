@@ -18,6 +18,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/auth"
+	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 )
@@ -236,6 +237,9 @@ func (cl *Cluster) Group(ctx context.Context, name string, brokers ...string) (*
 		}
 		for _, broker := range brokers {
 			req := protocol.NewRequest(protocol.GetSubscriptionGroupConfig, &protocol.GetGroupConfigHeader{Group: name})
+			if topics := groupTopics(ctx); topics != nil {
+				req.SetField(attribute.GroupTopicsField, strings.Join(topics, ","))
+			}
 			group, err := queryMaster[protocol.GroupConfig](ctx, cl, broker, known[broker], req)
 			if err == nil {
 				return group, nil

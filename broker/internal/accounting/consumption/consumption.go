@@ -59,6 +59,7 @@ type Deps struct {
 	Stats      *stats.Stats
 
 	Popped           func(pop.Queue) (Popped, bool)
+	KeyWindow        func(pop.Queue) diagnostics.KeyWindow
 	BroadcastOffsets func(group, topic string) (offsets map[int32]int64, broadcasting bool)
 	IsSystemTopic    func(topic string) bool
 }
@@ -259,7 +260,7 @@ func (o *Observer) Report() *diagnostics.Consumption {
 	o.turn <- struct{}{}
 	defer func() { <-o.turn }()
 	s := &survey{Observer: o, store: o.Store(), atMs: o.nowMs()}
-	s.Groups = map[string]*diagnostics.GroupProgress{}
+	s.Groups, s.OrderedRetries = map[string]*diagnostics.GroupProgress{}, true
 	s.addEvents()
 	for _, name := range o.Consumers.Names() {
 		if info, ok := o.Consumers.Group(name); ok {

@@ -113,6 +113,9 @@ func (s *survey) addQueues(r reading) {
 			entry.LockedBy = s.Locks.Holder(r.group, protocol.MessageQueue{Topic: q.Topic, BrokerName: s.BrokerName, QueueID: id})
 			if pops {
 				entry.Pop, entry.Inflight, entry.VisibleMs, entry.Deliveries = true, popped.Inflight, max(popped.VisibleMs-s.atMs, 0), popped.Deliveries
+				if popped.Deliveries > 0 {
+					entry.Keys = s.KeyWindow(q)
+				}
 			} else if pulled, _ := s.Offsets.QueryPull(q.Group, q.Topic, id); pulled > p.next {
 				entry.Inflight = s.count(q, m, p.next, min(pulled, end))
 			}
