@@ -103,6 +103,16 @@ var grpcLedger = []Entry{
 			"its consumers send back or send to its retry topic. An application's send to such a topic loses the property. " +
 			"Apache RocketMQ delivers the retries to both groups.",
 		"A consumer would get messages of a topic that it has not subscribed to, and may have no permission for.", nil},
+	{"order-keys", "pop", Deliberate,
+		"An ordered pop locks message groups instead of queues, within a window of 4,096 unacknowledged messages, unless the topic has a single " +
+			"queue or the group has the additional attribute order.by=queue (docs/ordering.md). Its receipts then have the revive queue 997 " +
+			"instead of 999. Apache RocketMQ locks the queue.",
+		"One failing message would block all message groups of its queue, and the queues would limit parallelism.", nil},
+	{"order-retries", "pop", Deliberate, "An ordered pop also reads the group's POP retry topic, in order. Apache RocketMQ does not read it.",
+		"Redriven dead letters, and the retries from before a group became ordered, would never be delivered.", nil},
+	{"order-new-groups", "pop", Deliberate,
+		"A consumer group that is created automatically for a FIFO topic has consumeMessageOrderly=true. In Apache RocketMQ it is unordered.",
+		"Its gRPC consumers would get the messages of a message group out of order, without an error.", nil},
 	{"pop-ordered-acks", "pop", Deliberate,
 		"In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. " +
 			"Apache RocketMQ moves the group's offset past that message. An elected master that its replicas no longer confirm " +
