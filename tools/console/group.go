@@ -61,6 +61,10 @@ func (rq *request) group() (*page, error) {
 		}
 	}
 	var lag int64
+	showsClients := len(g.Clients) > 0 && (g.Broadcasts() || g.Online == nil)
+	if g.Broadcasts() {
+		lag = g.ClientLag()
+	}
 	for mq, at := range offsets {
 		at.ConsumerOffset = max(at.ConsumerOffset, g.ExpiredBefore[mq])
 		offsets[mq], lag = at, lag+lagOf(at)
@@ -74,7 +78,9 @@ func (rq *request) group() (*page, error) {
 		{i18n.T("Failed/s"), rates.failed}, {i18n.T("Consumers"), rq.consumerCount(g)},
 	}
 	consumers, owners := rq.consumerTable(g)
-	if !isLite {
+	if showsClients {
+		queues = rq.broadcastTable(g)
+	} else if !isLite {
 		queues = rq.queueTable(g, offsets, owners)
 	}
 	p.add(queues, consumers, rq.balanceTable(g))

@@ -56,7 +56,7 @@ func (rq *request) groupTable(groups []*doctor.Group) section {
 		textColumn(i18n.T("Consumers")), numberColumn(i18n.T("New dead letters")),
 	}}
 	for _, g := range groups {
-		name, lag, dead, rates := groupLink(g.Name), sum(g.Lag, g.Silent), dash, rq.groupRates(g)
+		name, lag, dead, rates := groupLink(g.Name), sum(max(g.Lag, g.ClientLag()), g.Silent), dash, rq.groupRates(g)
 		var topics []string
 		for _, r := range first(10, g.Readings) {
 			if !message.IsRetryTopic(r.Topic) {

@@ -89,6 +89,8 @@ func (c *consumerReports) saturated() bool {
 
 func (g *Group) describeLag() i18n.Phrase {
 	switch {
+	case g.Broadcasts() && len(g.Clients) > 0:
+		return g.describeClients()
 	case g.Broadcasts():
 		return i18n.T("Its consumers store their own offsets.")
 	case g.Lag == 0 && (g.reported.differ != nil || g.lagUnknown):

@@ -29,6 +29,9 @@ type Balance struct {
 
 // ReadBalance queries the masters of a group.
 func ReadBalance(a *adminclient.Admin, g *Group) Balance {
+	if g.Broadcasts() && len(g.Clients) > 0 {
+		return Balance{Notes: []i18n.Phrase{i18n.T("Each client gets every message.")}}
+	}
 	if g.Broadcasts() {
 		return Balance{Notes: []i18n.Phrase{i18n.T("The group has no offsets on the Brokers. Broadcasting consumers store their own.")}}
 	}

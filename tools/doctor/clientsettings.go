@@ -64,7 +64,7 @@ func pullsPaused(s *Snapshot, g *Group) *Finding {
 }
 
 func broadcastCopies(_ *Snapshot, g *Group) *Finding {
-	if !g.Broadcasts() || g.Consumers() < 2 {
+	if !g.storesOwnOffsets() || g.Consumers() < 2 {
 		return nil
 	}
 	return note(i18n.T("each of its {1} consumers receives every message", g.Consumers()), i18n.T("The group uses BROADCASTING."),

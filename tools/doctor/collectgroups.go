@@ -125,6 +125,7 @@ func (l *collector) queryGroups() {
 	l.findMismatches()
 	l.findOrderedWaits()
 	l.findFenceWaits()
+	l.findBroadcastClients()
 	l.sumFailures()
 	slices.SortStableFunc(l.Groups, func(a, b *Group) int { return cmp.Compare(len(b.Silent), len(a.Silent)) })
 	for _, g := range l.Groups {

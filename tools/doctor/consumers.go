@@ -108,6 +108,9 @@ func broadcastStalled(s *Snapshot, g *Group) *Finding {
 	if !g.Broadcasts() {
 		return nil
 	}
+	if len(g.Clients) > 0 {
+		return clientsStalled(g)
+	}
 	f := &Finding{
 		Level: Warning, cause: "broadcast", What: i18n.T("a broadcasting consumer is stalled"), Remedy: checkThreads(),
 		Command: i18n.Command("consumerStatus", "-g", g.Name, "-s"),

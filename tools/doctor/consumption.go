@@ -174,7 +174,7 @@ func (s *Snapshot) explainFailures(g *Group) explanation {
 		leftNoLag := timeout < lookBack && millis(counted.FirstMs) >= rateDelay
 		timedOut := took >= timeout || (unreported && (g.Oldest >= timeout || leftNoLag))
 		switch {
-		case g.Broadcasts():
+		case g.storesOwnOffsets():
 			return explanation{i18n.T("In broadcasting mode they are dropped without a retry."), i18n.T("Check the consumers' logs.")}
 		case counted.Pop && invisible > 0 && took >= invisible:
 			return explanation{i18n.T("A listener call of {1} takes {2}, but its popInvisibleTime is {3}.", m.id, took, invisible), raiseInvisibleTime()}

@@ -118,7 +118,7 @@ func (s *Snapshot) describeGroupGaps() {
 	if names := namesWhere(s.Groups, func(g *Group) (string, bool) { return g.Name, s.undecided(g) }); names != nil {
 		s.Incomplete, s.Unchecked = true, append(s.Unchecked, i18n.T("Groups whose consumer offset is not advancing, which may be a slow job, infrequent commits or the start of a stall: {1}", names))
 	}
-	if names := namesWhere(s.Groups, func(g *Group) (string, bool) { return g.Name, g.Broadcasts() }); names != nil {
+	if names := namesWhere(s.Groups, func(g *Group) (string, bool) { return g.Name, g.storesOwnOffsets() }); names != nil {
 		s.Unchecked = append(s.Unchecked, i18n.T("The lag of broadcasting groups, whose consumers store their own offsets: {1}", names))
 		s.Incomplete = s.Incomplete || slices.ContainsFunc(s.Groups, func(g *Group) bool { return g.Broadcasts() && !g.reported.listsQueues && g.Via.report == nil })
 	}

@@ -186,7 +186,7 @@ func (r *reviewer) examineGroups() {
 func (s *Snapshot) describeDelivery() (lines []i18n.Phrase) {
 	for _, g := range where(s.Groups, func(g *Group) bool { return s.inspected.groups[g] != nil }) {
 		lines = append(lines, i18n.T("{1}: {2}", g.Name, join(g.describeLag(), s.describeCapacity(g), s.describeShares(g))))
-		if g.Broadcasts() {
+		if g.storesOwnOffsets() {
 			lines = append(lines, i18n.T("A broadcasting consumer without its local offset file starts at the latest message."))
 		}
 		changed := resources.GroupDifferences(comparedSettings(defaultSettings), comparedSettings(s.settingsOf(g)))

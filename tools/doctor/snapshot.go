@@ -190,8 +190,9 @@ type Group struct {
 	Via     *Broker // the Broker that listed the connected consumers
 	Unasked bool    // the query for connected consumers failed on every Broker
 	Dead    []adminclient.DeadLetters
-	Curve   Curve // lag over time
-	Level   Level // severity of the group's worst finding
+	Clients []BroadcastClient // its gRPC broadcast clients: the connected ones first, by descending lag
+	Curve   Curve             // lag over time
+	Level   Level             // severity of the group's worst finding
 
 	blocked      *blockage            // why a Broker keeps the group from consuming, or nil
 	failures     diagnostics.Failures // failed deliveries, summed over the group's Brokers
@@ -211,7 +212,7 @@ type Group struct {
 	liteSubscribed, liteAbandoned oldLiteTopic
 }
 
-// Broadcasts reports whether the group is in broadcasting mode, in which consumers store their own offsets.
+// Broadcasts reports whether the group is in broadcasting mode, in which each consumer has its own offsets.
 func (g *Group) Broadcasts() bool {
 	return g.Online != nil && g.Online.MessageModel == protocol.Broadcasting
 }

@@ -70,11 +70,13 @@ type consumers struct {
 	subscribed bool          // a known member subscribes to the record's topic
 	owners     []string      // members that have the record's queue assigned
 	unowned    bool          // all members have reported their queues, and none has the record's
+
+	popsBroadcast bool // the members are gRPC broadcast clients
 }
 
 func (g *groupTrace) consumersOf(m *adminclient.Message, isLite, needOwner bool) *consumers {
 	c := &consumers{members: g.membersOf(g.group, !isLite && (needOwner || g.group.Consumers() > 1))}
-	c.unowned = len(c.members) > 0 && !isLite
+	c.unowned, c.popsBroadcast = len(c.members) > 0 && !isLite, len(g.group.Clients) > 0
 	for _, one := range c.members {
 		info := cmp.Or(one.info, &adminclient.RunningInfo{SubscriptionSet: slices.Collect(maps.Values(g.group.Online.SubscriptionTable))})
 		if held, ok := info.MQTable[QueueOf(m)]; ok && !held.Droped {
@@ -124,6 +126,9 @@ func (c *consumers) rejection(m *adminclient.Message) Outcome {
 
 // broadcast describes a record for a broadcasting group, whose offsets only the members know.
 func (c *consumers) broadcast(m *adminclient.Message) Outcome {
+	if c.popsBroadcast {
+		return outcome(Unknown, doctor.OK, i18n.T("Unknown: each client of this group consumes it separately. The group's page and doctor show their lag"))
+	}
 	o := outcome(Unknown, doctor.OK, i18n.T("Unknown: in broadcasting mode each consumer stores its own offset, and failed messages are not retried"))
 	for _, one := range first(maxDetails, c.members) {
 		switch held, ok := cmp.Or(one.info, &adminclient.RunningInfo{}).MQTable[QueueOf(m)]; {
