@@ -14,6 +14,7 @@ import (
 
 	"rocketd/conformance/bench/apps"
 	"rocketd/conformance/bench/benchrun"
+	"rocketd/conformance/bench/broadcastbench"
 	"rocketd/conformance/bench/curves"
 	"rocketd/conformance/bench/diskbench"
 	"rocketd/conformance/bench/failoverbench"
@@ -56,6 +57,7 @@ var benchmarks = []benchmark{
 	{"store", "the store, compared with plain file writes; needs root", storebench.Main, nil},
 	{"disks", "slow replicas and cold backlogs on simulated cloud volumes, compared with Apache RocketMQ and Kafka; needs root", diskbench.Main, nil},
 	{"sql", "SQL92 filtering, compared with Apache RocketMQ", sqlbench.Main, nil},
+	{"broadcast", "disk reads and commit log growth when 100 gRPC clients get every message; needs root", broadcastbench.Main, nil},
 	{"lite", "lite topics, compared with Apache RocketMQ", litebench.Main, nil},
 	{"traces", "CPU cost of message traces for gRPC clients", tracebench.Main, nil},
 	{"order", "an ordered consumer with 1,000 keys, compared with Apache RocketMQ and 0.3.0", orderbench.Main, nil},
