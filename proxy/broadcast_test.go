@@ -5,15 +5,20 @@ package proxy_test
 import (
 	"context"
 	"io"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"rocketd/compat/fastjson"
+	"rocketd/internal/auth"
 	"rocketd/internal/model/diagnostics"
+	"rocketd/internal/testing/testparts"
 	"rocketd/protocol"
 	"rocketd/proxy"
 	"rocketd/remoting"
@@ -215,7 +220,8 @@ func TestBroadcastFollowsAddedQueuesARecreatedTopicAndAReset(t *testing.T) {
 		storeOrder(t, srv, "1")
 		callBroker(t, srv, remotingtest.Request(protocol.SendMessageV2, sendFields+"orders e=1", "2"), nil)
 		require.ElementsMatch(t, []string{"1", "2"}, r.drain())
-		callBroker(t, srv, protocol.NewRequest(protocol.InvokeBrokerToResetOffset, &protocol.ResetOffsetHeader{Topic: "orders", Group: "billing", IsForce: true}), nil)
+		reset := &protocol.ResetOffsetHeader{Topic: "orders", Group: "billing", IsForce: true}
+		callBroker(t, srv, protocol.NewRequest(protocol.InvokeBrokerToResetOffset, reset), nil)
 		require.ElementsMatch(t, []string{"1", "2"}, r.drain())
 	})
 }
@@ -299,5 +305,38 @@ func TestServersThatCannotBroadcastNeverSplitTheMessages(t *testing.T) {
 		rejection = old.expect(protocol.NoPermission, protocol.PullMessage,
 			"consumerGroup=billing topic=orders queueId=0 queueOffset=0 maxMsgNums=1 sysFlag=0 commitOffset=0 suspendTimeoutMillis=0 subVersion=0", "")
 		require.Contains(t, rejection.Remark, "CLUSTERING")
+	})
+}
+
+func TestBroadcastLimitsStopOnlyTheClientThatExceedsThem(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const maxUnacked, maxClients = 1024, 2000
+		srv := startServers(t)
+		srv.CreateTopic("orders", 1)
+		setMode(t, srv, "broadcast")
+		pop := func(client, count int) *protocol.Command {
+			resp, err := testparts.Of(srv).Broker.Handle(auth.AsItself(t.Context()), nil, protocol.NewRequest(protocol.PopBroadcast, &protocol.PopBroadcastHeader{
+				ConsumerGroup: "billing", Topic: "orders", ClientID: strconv.Itoa(client), MaxMsgNums: int32(count), InvisibleMs: 60_000, AgeMs: new(int64(0)),
+			}))
+			assert.NoError(t, err)
+			return resp
+		}
+		var joins sync.WaitGroup
+		for client := range maxClients {
+			joins.Go(func() { assert.Equal(t, protocol.Success, pop(client, 0).Code) })
+		}
+		joins.Wait()
+		require.Contains(t, pop(maxClients, 0).Remark, "already has 2000 clients")
+
+		var sends sync.WaitGroup
+		for range maxUnacked + 1 {
+			sends.Go(func() { storeOrder(t, srv, "m") })
+		}
+		sends.Wait()
+		for range maxUnacked / 32 {
+			require.Equal(t, protocol.Success, pop(0, 32).Code)
+		}
+		require.Equal(t, protocol.PollingTimeout, pop(0, 32).Code)
+		require.Equal(t, protocol.Success, pop(1, 32).Code)
 	})
 }
