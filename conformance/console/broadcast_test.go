@@ -44,7 +44,7 @@ func TestEachBroadcastClientHasItsLag(t *testing.T) {
 		s.advance(time.Minute)
 		return strings.Contains(s.get("").text, "<b>stalled has a lag of 2 in prices")
 	})
-	out, _ := s.mqadmin(t.TempDir(), "doctor caches")
+	out, _ := s.mqadmin(t.TempDir(), "doctor caches --details")
 	out = strings.Join(strings.Fields(out), " ")
 	require.Contains(t, out, "a broadcasting consumer is stalled")
 	require.Contains(t, out, "fresh has a lag of 0 in prices")

@@ -141,7 +141,7 @@ func TestBroadcastReachesEveryClientAcrossFailovers(t *testing.T) {
 				require.Equal(t, 1+strings.Count(name, "failing"), deliveries, name)
 			}
 			a.mu.Unlock()
-			out, _ := admin.tryAdmin("doctor", group)
+			out, _ := admin.tryAdmin("doctor", group, "--details")
 			require.Equal(t, len(a.bodies), strings.Count(strings.Join(strings.Fields(out), " "), "has a lag of"), out)
 
 			sendMore()

@@ -23,10 +23,10 @@ type Relayed struct{}
 var requestKinds = map[int32]string{
 	protocol.SendMessage: RejectedSend, protocol.SendMessageV2: RejectedSend, protocol.SendBatchMessage: RejectedSend,
 	protocol.PullMessage: RejectedConsume, protocol.LitePullMessage: RejectedConsume, protocol.PopMessage: RejectedConsume, protocol.PopLiteMessage: RejectedConsume,
-	protocol.PopBroadcast: RejectedConsume, protocol.AckMessage: RejectedAck, protocol.BatchAckMessage: RejectedAck, protocol.ChangeMessageInvisibleTime: RejectedAck,
+	protocol.AckMessage: RejectedAck, protocol.BatchAckMessage: RejectedAck, protocol.ChangeMessageInvisibleTime: RejectedAck,
 	protocol.RegisterBroker: RejectedRegistration, protocol.ControllerRegisterBroker: RejectedRegistration, protocol.ControllerApplyBrokerID: RejectedRegistration,
 	protocol.HeartBeat: RejectedHeartbeat, protocol.CheckClientConfig: RejectedStartup, protocol.UpdateConsumerOffset: RejectedCommit, protocol.LockBatchMQ: RejectedLock,
-	protocol.ConsumerSendMsgBack: RejectedSendBack, protocol.EndTransaction: RejectedTransaction,
+	protocol.ConsumerSendMsgBack: RejectedSendBack, protocol.EndTransaction: RejectedTransaction, protocol.PopBroadcast: RejectedConsume,
 }
 
 func kindOf(code int32) string {
