@@ -264,6 +264,9 @@ func (rq *request) routeLetter(m *adminclient.Message, g *doctor.Group, toAll bo
 
 // retryTopicOf returns the retry topic that a group reads, or "". POP and gRPC consumers have one per topic.
 func retryTopicOf(g *doctor.Group, topic string) string {
+	if g.Broadcasts() {
+		return ""
+	}
 	usual := message.RetryTopic(g.Name)
 	if g.Online != nil && g.Online.SubscriptionTable[usual].Topic != "" {
 		return usual

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/deadletter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -21,7 +22,8 @@ func (d *Deps) destination(group, origin string, kind deadletter.Consumer) (stri
 	if !ok {
 		return "", deadletter.NoGroup
 	}
-	if members, online := d.Consumers.Group(group); cfg.Attributes["lite.bind.topic"] != "" || (online && members.MessageModel() == protocol.Broadcasting) {
+	members, online := d.Consumers.Group(group)
+	if cfg.Attributes["lite.bind.topic"] != "" || attribute.Broadcasts(cfg.Attributes) || (online && members.MessageModel() == protocol.Broadcasting) {
 		return "", deadletter.NoRetries
 	}
 	if kind == "" {
