@@ -40,7 +40,9 @@ func TestPendingMessagesAppearUnderTheirOwnTopicAndKey(t *testing.T) {
 		s.awaitChecks()
 		for _, path := range []string{"messages?topic=orders&tag=a", "waiting?topic=orders&tag=a", "waiting?tag=a"} {
 			page := plainText(s.page(path))
-			for _, want := range []string{"remind me .* orders a delayed a due", "close it .* orders a timed a due .* Recall…", "open a not committed .* Commit… Roll back…"} {
+			for _, want := range []string{
+				"remind me .* orders a delayed a due", "close it .* orders a timed a due .* Recall…", "open a not committed .* Commit… Roll back…",
+			} {
 				require.Regexp(t, want, page, path)
 			}
 			require.NotContains(t, page, "No message was found", path)

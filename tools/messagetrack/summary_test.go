@@ -21,7 +21,9 @@ func TestAKeyTakesOneLineForEachMessageAndGroupInTheOrderOfArrival(t *testing.T)
 		require.NoError(t, s.Commit(brokerAddr, "stock", "orders", 0, 0))
 		var all []sent
 		const half = "TRAN_MSG=true;PGROUP=shop;"
-		for _, properties := range []string{"TAGS=created;" + half, "TAGS=refund;" + half, "TAGS=remind;DELAY=2;", "TAGS=paid;", "TAGS=close;DELAY=18;", "TAGS=shipped;"} {
+		for _, properties := range []string{
+			"TAGS=created;" + half, "TAGS=refund;" + half, "TAGS=remind;DELAY=2;", "TAGS=paid;", "TAGS=close;DELAY=18;", "TAGS=shipped;",
+		} {
 			all = append(all, s.send("KEYS=4711;"+properties))
 			time.Sleep(time.Second)
 		}
