@@ -195,10 +195,19 @@ func (s *keySearch) table() section {
 	return table
 }
 
+// addExcerpts adds the start of each body to rows that begin with a result's link.
+func (s *keySearch) addExcerpts(rows []row) {
+	for _, r := range rows {
+		if h, found := s.hits[r.Cells[0].Link]; found {
+			r.Cells[0].Note = h.row.Cells[0].Note
+		}
+	}
+}
+
 // describeLimits says why a table of the results may lack messages.
 func (s *keySearch) describeLimits(table *section) {
 	if s.capped {
-		table.Lead = i18n.T("The key has more messages than these. Narrow the time range to see others.")
+		table.Lead = i18n.T("The key has more messages than these: one query returns at most {1}. Narrow the time range to see others.", maxByKey)
 	}
 	if s.unindexed != nil {
 		table.Lead = i18n.T("{1} has messageIndexEnable=false, so it finds a message only by its offset message ID.", strings.Join(s.unindexed, ", "))

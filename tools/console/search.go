@@ -52,6 +52,7 @@ func (rq *request) search() (*page, error) {
 		return rq.seeOther(messageLink(found[0]).Link)
 	}
 	s := rq.traceSummary(p, rq.tracer().FollowAll(found))
+	search.addExcerpts(s.Rows)
 	search.describeLimits(&s)
 	if p.add(s); len(found) > 0 {
 		p.Actions = append([]cell{{Text: i18n.T("List the messages"), Link: pageURL("messages", "key", q)}}, rq.exportLinks("messages", values("key", q))...)
