@@ -52,17 +52,16 @@ func broadcastFeature(s *broadcast.Service) replication.Feature {
 	}
 }
 
-// broadcastRequests registers POP_BROADCAST.
-func broadcastRequests(m *remoting.Mux, b *Broker) {
+// popBroadcast returns the handler of POP_BROADCAST.
+func popBroadcast(b *Broker) remoting.Handler[protocol.PopBroadcastHeader, protocol.PopResult] {
 	serve := func(ctx context.Context, c *remoting.Call, h *protocol.PopBroadcastHeader) (*protocol.PopResult, error) {
-		pop := func() (*protocol.PopResult, error) { return b.pops.broadcasts.Pop(ctx, c, h) }
+		read := func() (*protocol.PopResult, error) { return b.pops.broadcasts.Pop(ctx, c, h) }
 		if h.MaxMsgNums == 0 { // a rate limit must not delay a client's start
-			return pop()
+			return read()
 		}
-		return throttlePop(b, c, h.Topic, h.ConsumerGroup, &h.PollMs, pop)
+		return throttlePop(b, c, h.Topic, h.ConsumerGroup, &h.PollMs, read)
 	}
-	remoting.Handle(m, protocol.PopBroadcast, b.lanes.pop, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, serve)),
-		remoting.LongPolls(), remoting.Needs(protocol.Sub))
+	return forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, serve))
 }
 
 // Pop rejects the pops that would split the messages of a broadcasting group.

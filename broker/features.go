@@ -33,8 +33,8 @@ func (b *Broker) openFeatures(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	out := deliveries{countedStore: countedStore{unconfirmedStore{b.store}, b.stats, true}, topics: b.topics, pops: b.pops.Service, masterIsRocketd: b.replication.MasterIsRocketd,
-		follows: b.replication.Follows, discard: b.accounting.Discard}
+	out := deliveries{countedStore: countedStore{unconfirmedStore{b.store}, b.stats, true}, topics: b.topics, pops: b.pops.Service,
+		masterIsRocketd: b.replication.MasterIsRocketd, follows: b.replication.Follows, discard: b.accounting.Discard}
 	if !b.replication.AcceptsWrites() {
 		out.forward = func(m *message.Message) error { return b.cluster.ForwardDue(m, int64(cfg.TimerPrecisionMs)) }
 	}

@@ -117,7 +117,6 @@ func (b *Broker) requests() *remoting.Mux {
 	m := remoting.NewMux(b.log, append(options, remoting.WithInterceptor(b.limits.Intercept))...)
 	b.clientRequests(m, b.lanes)
 	b.liteRequests(m, b.lanes)
-	broadcastRequests(m, b)
 	orderingRequests(m, b.lanes, b.ordering)
 	redriveRequests(m, b)
 	b.electionRequests(m, b.lanes)
@@ -159,8 +158,9 @@ func (b *Broker) clientRequests(m *remoting.Mux, l lanes) {
 	remoting.Handle(m, protocol.PullMessage, l.pull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.LitePullMessage, l.litePull, b.throttledPull, remoting.LongPolls(), remoting.Needs(protocol.Sub))
 
-	// The handlers are in ratelimit.go, pop.go and internal/pop.
+	// The handlers are in ratelimit.go, pop.go, broadcastpop.go, internal/pop and internal/broadcast.
 	remoting.Handle(m, protocol.PopMessage, l.pop, forThisBroker(b, replication.Forwarded(b.replication, maxSuspend, b.throttledPop)), remoting.LongPolls(), remoting.Needs(protocol.Sub))
+	remoting.Handle(m, protocol.PopBroadcast, l.pop, popBroadcast(b), remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.PeekMessage, l.pop, forThisBroker(b, b.pops.Peek), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.Notification, l.pop, forThisBroker(b, b.notify), remoting.LongPolls(), remoting.Needs(protocol.Sub))
 	remoting.Handle(m, protocol.PollingInfo, l.pop, b.pops.PollingInfo, remoting.Needs(protocol.Sub|protocol.Get))
