@@ -4,12 +4,14 @@ package monitor
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
@@ -139,6 +141,20 @@ func TestArchivedMessagesMayMatch(t *testing.T) {
 		m.Offsets.Commit("G", "T", id, 4+int64(id))
 	}
 	require.Equal(t, 1, gauges(t, registry)["rocketd_group_lag_messages"])
+}
+
+func TestMessagesThatOtherKeysHaveFinishedAreNoLag(t *testing.T) {
+	m, registry := newMonitor(t)
+	m.Last.set("G", "T", lastSubscription{Tags: "a"})
+	putTagged(t, m, 0, 100, func(i int) string { return []string{"a", "b"}[i%2] })
+	m.Offsets.Commit("G", "T", 0, 10)
+	m.Popped = func(q pop.Queue) Popped {
+		return Popped{Oldest: math.MaxInt64, OrderedEnd: map[int32]int64{0: 90}[q.QueueID]}
+	}
+	m.WindowBacklog = func(q pop.Queue) (end, messages int64) { return 90, map[int32]int64{0: 1}[q.QueueID] }
+	require.Subset(t, gauges(t, registry), map[string]int{
+		"rocketd_group_lag_messages": 11, "rocketmq_consumer_lag_messages": 11, "rocketmq_consumer_inflight_messages": 1, "rocketmq_consumer_ready_messages": 10,
+	})
 }
 
 // BenchmarkScrapeOfLaggingFilters scrapes 500 groups with different tags and offsets, each about 20,000 messages behind in 16 queues

@@ -272,6 +272,13 @@ func (r *lagScrape) estimate(group *protocol.GroupConfig, topic *protocol.TopicC
 func (r *lagScrape) addFiltered(sum *lagSum, q queueOffsets, start, end int64) {
 	clamp := func(offset int64) int64 { return min(max(offset, start), end) }
 	q.committed, q.pulled = clamp(q.committed), clamp(max(q.pulled, q.committed)) // a pull offset can be stale
+	// An ordered group's offset stays at a stuck key while other keys go on. Its window knows which matching messages remain.
+	if next, left := r.WindowBacklog(pop.Queue{Topic: sum.topic, Group: sum.group, QueueID: q.id}); left > 0 && next > q.committed {
+		next = clamp(next)
+		ready := min(left, max(next-q.pulled, 0))
+		sum.lag, sum.owed, sum.ready, sum.inflight = sum.lag+left, sum.owed+left, sum.ready+ready, sum.inflight+left-ready
+		q.committed, q.pulled, q.owed = next, max(q.pulled, next), max(q.owed, next)
+	}
 	t := sum.estimate.tally(q.id)
 	if t.setRange(min(q.committed, q.owed), q.pulled, end); t.from < end {
 		t.local = r.LocalMinOffset(sum.topic, q.id)

@@ -65,6 +65,7 @@ func openMonitor(t testing.TB, onDisk bool) *Monitor {
 		Consumers: clients.NewConsumers(), Stats: stats.New(clock, isSystem), Broadcasts: noBroadcasts{}, IsSystemTopic: isSystem,
 		ServesConsumers: func() bool { return true },
 		LocalMinOffset:  func(string, int32) int64 { return 0 },
+		WindowBacklog:   func(pop.Queue) (int64, int64) { return 0, 0 },
 		Settings:        func() Settings { return Settings{Permission: 6, FilterLag: true} },
 		Popped:          func(pop.Queue) Popped { return Popped{Oldest: math.MaxInt64} },
 	})

@@ -65,6 +65,7 @@ type Deps struct {
 	}
 
 	Popped                      func(pop.Queue) Popped
+	WindowBacklog               func(pop.Queue) (end, messages int64)   // see pop.Orders
 	OriginalTopic               func(topic, group string) string        // maps a POP retry topic to the original topic
 	LocalMinOffset              func(topic string, queueID int32) int64 // without the archive
 	IsSystemTopic               func(topic string) bool
