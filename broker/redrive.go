@@ -19,7 +19,13 @@ func redriveDeps(b *Broker) redrive.Deps {
 		PopRetryV2:    func() bool { return b.cfg.Load().EnableRetryTopicV2 },
 		Archives:      func() bool { return b.archive.InUse() },
 		CheckWritable: func() error { return b.replication.CheckWritable() },
-		EnsureTopic:   b.ensureTopic, FitProperties: b.fitRetryProperties,
+		CheckVisible: func() error {
+			if !b.replication.AcceptsWrites() {
+				return nil // a slave serves what it has, as for other statistics
+			}
+			return b.replication.CheckReadable()
+		},
+		EnsureTopic: b.ensureTopic, FitProperties: b.fitRetryProperties,
 		Stored:       func(topic string, bytes int64) { b.stats.Put(topic, stats.Internal, 1, bytes) },
 		AwaitOffsets: b.replication.AwaitOffsets, AwaitLog: b.replication.AwaitReplicated,
 		PutError: b.putError, ReadError: b.readError,

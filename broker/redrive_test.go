@@ -291,6 +291,7 @@ func TestARedriveFindsTheRetryTopicThatTheGroupReads(t *testing.T) {
 		"both, offline":      {steps{pulled, popped, restart}, "unknown-consumer"},
 		"simple after push":  {steps{pulled, heartbeat(protocol.ConsumeActively, protocol.Clustering, "T")}, "unknown-consumer"},
 		"broadcast":          {steps{heartbeat(protocol.ConsumePassively, protocol.Broadcasting, "T")}, "no-retries"},
+		"gRPC broadcast":     {steps{group(`"attributes":{"+consume.mode":"broadcast"}`)}, "no-retries"},
 		"lite":               {steps{group(`"attributes":{"+lite.bind.topic":"T"}`)}, "no-retries"},
 		"gRPC, topic gone":   {steps{grpcPush, func(f *deadFixture) { f.must(protocol.DeleteTopicInBroker, "topic=T", "") }}, "no-topic"},
 		"the group was gone": {steps{func(f *deadFixture) { f.must(protocol.DeleteSubscriptionGroup, "groupName=G", "") }}, "no-group"},
@@ -323,12 +324,11 @@ func TestArchivedDeadLettersKeepTheirStates(t *testing.T) {
 		require.NoError(t, f.b.stop())
 		time.Sleep(100 * time.Hour)
 		f.start()
-		for start := time.Now(); f.b.store.Marks().Min == 0; time.Sleep(10 * time.Second) {
-			require.Less(t, time.Since(start), 10*time.Minute)
+		for start, first := time.Now(), int64(0); first < 3; time.Sleep(10 * time.Second) {
+			require.Less(t, time.Since(start), 10*time.Minute, "retention must delete the records of both changes")
 			f.b.store.DeleteExpired()
+			first, _, _ = f.b.store.QueueRangeWithUnconfirmed(control.Topic, 9)
 		}
-		first, _, _ := f.b.store.QueueRangeWithUnconfirmed(control.Topic, 9)
-		require.Positive(t, first, "retention has deleted the first records")
 		f.restart()
 		time.Sleep(time.Minute)
 		f.requireStates("rnd")

@@ -37,8 +37,8 @@ func redriveCommand() *command {
 			{long: "tag", arg: true, text: "Select the messages with this tag"},
 			{short: "k", long: "key", arg: true, text: "Select the messages with this key"},
 			{short: "i", long: "msgId", arg: true, text: "Select the messages with these IDs, separated by commas"},
-			{short: "b", long: "begin", arg: true, text: "Select those that failed at or after this time: 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h"},
-			{short: "e", long: "end", arg: true, text: "Select those that failed at or before this time"},
+			{short: "b", long: "begin", arg: true, text: "Select those that failed since this time: 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h"},
+			{short: "e", long: "end", arg: true, text: "Select those that failed up to this time"},
 			{long: "state", arg: true, text: "Select these states, separated by commas: new (default), discarded, redriven"},
 			{long: "dry-run", text: "Count the selected dead letters, but change nothing"},
 			{long: "list", arg: true, text: "Also print the first N selected dead letters of each Broker"},
@@ -230,7 +230,8 @@ func (s *session) printPreview(preview *adminclient.DeadLetterResult, discard bo
 				s.printf("\n"+letterRow, "#Broker Name", "#Message ID", "#Dead Since", "#State", "#Topic", "#Tag", "#Keys")
 			}
 			titled = true
-			s.printf(letterRow, p.BrokerName, l.MessageID, formatTime(l.DeadMs, time.DateTime), string(l.State), cmp.Or(l.Topic, "-"), cmp.Or(l.Tag, "-"), l.Keys)
+			s.printf(letterRow, p.BrokerName, l.MessageID, formatTime(l.DeadMs, time.DateTime), string(l.State),
+				cmp.Or(l.Topic, "-"), cmp.Or(l.Tag, "-"), l.Keys)
 		}
 	}
 }

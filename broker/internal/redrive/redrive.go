@@ -45,6 +45,7 @@ type Deps struct {
 	PopRetryV2    func() bool // enableRetryTopicV2
 	Archives      func() bool
 	CheckWritable func() error
+	CheckVisible  func() error // fails while a new master hides its latest messages
 	EnsureTopic   func(*protocol.TopicConfig) (*protocol.TopicConfig, error)
 	FitProperties func(*message.Message)
 	Stored        func(retryTopic string, bytes int64)
@@ -83,10 +84,12 @@ func (s *Service) Serve(ctx context.Context, c *remoting.Call, h *protocol.DeadL
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	if code != protocol.GetDeadLetters {
-		if err := s.deps.CheckWritable(); err != nil {
-			return nil, err
-		}
+	check := s.deps.CheckWritable
+	if code == protocol.GetDeadLetters {
+		check = s.deps.CheckVisible
+	}
+	if err := check(); err != nil {
+		return nil, err
 	}
 	sc := newScan(h.Group, r)
 	if err := s.find(sc); err != nil {

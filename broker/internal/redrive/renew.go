@@ -30,7 +30,8 @@ func RunRenewal(ctx context.Context, d Deps) error {
 		}
 		err := renew(&d, j)
 		if err != nil && !failed {
-			d.Log.Warn().Err(err).Msg("failed to renew the states of dead letters, retrying; archived dead letters count as new if retention deletes their states")
+			d.Log.Warn().Err(err).
+				Msg("failed to renew the states of dead letters, retrying; archived dead letters count as new if retention deletes their states")
 		}
 		failed = err != nil
 	}

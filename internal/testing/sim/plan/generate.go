@@ -150,7 +150,7 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	light := workloadNames(p.Mode, func(w workload.Workload) bool {
 		return p.supports(w) && !w.Heavy && !w.Archive &&
-			!slices.Contains([]string{history.Canary, workload.Lagging, workload.KeyOrder, workload.GRPCBroadcast, "namespaces"}, w.Name)
+			!slices.Contains([]string{history.Canary, workload.Lagging, workload.KeyOrder, workload.GRPCBroadcast, workload.Redrive, "namespaces"}, w.Name)
 	})
 	heavy := workloadNames(p.Mode, func(w workload.Workload) bool { return p.supports(w) && w.Heavy })
 	p.Workloads = subset(r, light, Pick(r, 1, 2, 3, 5, 8, 12))
@@ -175,6 +175,9 @@ func (p *Plan) chooseWorkloads(r *rand.Rand, o Options) {
 	}
 	if p.Seed >= FirstDamageSeed && r.IntN(6) == 0 {
 		p.Workloads = append(p.Workloads, workload.GRPCBroadcast)
+	}
+	if p.Seed >= FirstDamageSeed && r.IntN(6) == 0 {
+		p.Workloads = append(p.Workloads, workload.Redrive)
 	}
 	slices.Sort(p.Workloads)
 }

@@ -116,6 +116,7 @@ var roles = map[string]struct {
 
 	KeyOrder:         {producer: anyGRPC, consumer: anyV5, messageType: "FIFO", fallback: "grpc-java@proxy"},
 	GRPCBroadcast:    {producer: anyClient, consumer: anyGRPC, fallback: "grpc-java@proxy"},
+	Redrive:          {producer: anyClient, consumer: direct},
 	"invalid":        {producer: anyGRPC, consumer: anyGRPC, fallback: "grpc-java@proxy"},
 	"grpc":           {producer: via(history.ViaProxy, anyGRPC), consumer: via(history.ViaProxy, anyGRPC), fallback: "grpc-java@proxy"},
 	"grpc-local":     {producer: via(history.LocalProxy, anyGRPC), consumer: via(history.LocalProxy, anyGRPC), fallback: "grpc-java@local-proxy"},

@@ -88,6 +88,7 @@ var workloads = []Workload{
 	{Name: "transaction-slow", start: slowTransaction},
 	{Name: Undecided, start: undecidedTransaction, Keys: map[string]string{"transactionCheckInterval": "500", "transactionTimeOut": "500"}},
 	{Name: "retry", start: retry},
+	{Name: Redrive, start: redrive},
 	{Name: "own-offsets", start: ownOffsets},
 	{Name: "late-restart", start: lateRestart},
 	{Name: "light-queue", start: lightQueue, Keys: lightKeys},
