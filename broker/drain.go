@@ -13,6 +13,7 @@ import (
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/offsetreset"
 	"rocketd/broker/internal/pop"
+	"rocketd/broker/internal/redrive"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
@@ -34,7 +35,8 @@ func (b *Broker) openDrain() {
 		BroadcastSuffix: offsetreset.BroadcastSuffix, BroadcastOffsets: b.positions.BroadcastOffsets,
 		Inflight: func(q pop.Queue) int64 { return b.pops.Outstanding(q).Inflight }, OriginalTopic: pop.OriginalTopic,
 		ReserveHours: func(topic string) int64 { return b.archivePolicy(topic).ReserveHours }, ArchiveKnown: b.archive.Known,
-		IsSystemTopic: b.isSystemTopic, SendsInProgress: b.lanes.send.Busy, FailingMs: b.registrar.FailingMs,
+		HandledDeadLetters: redrive.New(redriveDeps(b)).Handled,
+		IsSystemTopic:      b.isSystemTopic, SendsInProgress: b.lanes.send.Busy, FailingMs: b.registrar.FailingMs,
 	})
 }
 

@@ -59,6 +59,11 @@ var adminLedger = []Entry{
 			"of the Java mqadmin.", nil},
 	{"admin-partial-deletion", "admin", Deliberate, "deleteTopic and deleteSubGroup with -c fail if a master of the cluster is down, after deleting from the others. The Java mqadmin reports success.", "The topic or group returns when that master starts.", nil},
 	{"admin-name-servers", "admin", Deliberate, "With several NameServers, mqadmin queries all of them for clusters and topics, and for anything that the first does not know. It reports on standard error what a NameServer lacks. The Java mqadmin queries only one.", "The output does not depend on which NameServer was chosen, and an incomplete NameServer, which misleads clients, becomes visible.", nil},
+	{"redrive", "admin", Deliberate,
+		"mqadmin redrive makes the Broker copy dead letters to their group's retry topic, and each dead letter is new, redriven or discarded " +
+			"(docs/retries.md). The states are control records, which Apache RocketMQ ignores. It has no such request, and its ordered POP " +
+			"groups do not get copies that are unconsumed at a rollback.",
+		"A send to a retry topic reaches neither a gRPC group nor an orderly one, and a send to the topic reaches all groups.", nil},
 	{"admin-static-topics", "admin", Deliberate, "updateStaticTopic prints each Broker's logical queues instead of writing the mappings to temporary files, assigns new queues in the order of the Brokers' names instead of a random one, and rejects -mf.", "Mapping files serve remapping, which rocketd does not support.", nil},
 	{"admin-errors", "admin", Deliberate, "mqadmin prints a failure's exception lines without a stack trace, and reports an unknown cluster once. With --strict, a failure gives exit code 1. -h exits with 0, where the Java mqadmin exits with 1 if the command has required options. -h and --help also list rocketd's own options and commands, and an unknown command gets a suggestion on standard error.", "Scripts that match the error text keep working.", nil},
 }

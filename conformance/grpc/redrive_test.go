@@ -10,7 +10,6 @@ import (
 	"encoding/json/v2"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -102,9 +101,6 @@ func (c *deadCluster) mqadmin(user, line string) *exec.Cmd {
 	in, err := target.Checkout(c.Home)
 	require.NoError(c.t, err)
 	cmd := in.Command("mqadmin", append(strings.Fields(line), "-n", c.Names.Addr)...)
-	if cmd.Env == nil {
-		cmd.Env = os.Environ()
-	}
 	cmd.Env = append(cmd.Env, "ROCKETMQ_ACCESS_KEY="+user, "ROCKETMQ_SECRET_KEY="+user+"-secret")
 	return cmd
 }

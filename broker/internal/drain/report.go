@@ -45,6 +45,8 @@ type Sources struct {
 	Inflight         func(pop.Queue) int64
 	OriginalTopic    func(topic, group string) string // maps a POP retry topic to the original topic
 
+	HandledDeadLetters func(group string) int64 // how many are redriven or discarded
+
 	ReserveHours func(topic string) int64
 	ArchiveKnown func() bool // false while min offsets may omit archived messages
 
@@ -253,7 +255,11 @@ func (c *count) queue(topic string, id int32) {
 	case topic == message.TransCheckMaxTimeTopic:
 		c.add(diagnostics.KindDeadLetter, topic, "", end-first)
 	case message.IsDLQTopic(topic):
-		c.add(diagnostics.KindDeadLetter, topic, strings.TrimPrefix(topic, message.DLQPrefix), end-first)
+		group := strings.TrimPrefix(topic, message.DLQPrefix)
+		if id == 0 {
+			first += c.HandledDeadLetters(group)
+		}
+		c.add(diagnostics.KindDeadLetter, topic, group, end-first)
 	case topic == c.ReviveTopic:
 		if last, ok := c.Offsets.Query(message.ReviveGroup, topic, id); ok {
 			first = max(first, last+1)

@@ -116,6 +116,18 @@ func (s *Service) Serve(ctx context.Context, c *remoting.Call, h *protocol.DeadL
 	return nil, err
 }
 
+// Handled returns how many of a group's dead letters are redriven or discarded, or 0 while their states await repair.
+func (s *Service) Handled(group string) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v, err := s.view(group)
+	if err != nil {
+		return 0
+	}
+	counts := v.describe().Counts
+	return counts.Redriven + counts.Discarded
+}
+
 // decodeRequest rejects unknown members, because a condition that it ignored would select too much.
 func decodeRequest(code int32, group string, body []byte) (*deadletter.Request, error) {
 	r := new(deadletter.Request)
