@@ -46,6 +46,7 @@ func (b *Broker) addDiagnostics(c *remoting.Call, runtimeInfo map[string]string)
 	b.subscriptions.Report(report)
 	report.UnreadableWaits = b.clients.OrderedWaits.Report()
 	report.FenceWaits, report.PlacedTopics, report.Reorderings = b.ordering.Waits(), b.ordering.PlacedTopics(), b.ordering.Reorderings()
+	report.PlacementDenials = b.ordering.Denials()
 	report.BroadcastClients = b.pops.broadcasts.Report()
 	report.VIPChannel = b.cfg.Load().ListenPort > 2
 	report.ReplicationError, report.Archive = b.replication.SlaveError(), b.archive.Report()

@@ -13,7 +13,6 @@ import (
 	"rocketd/broker/internal/replication"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
-	"rocketd/remoting"
 )
 
 func newOrdering(b *Broker, cfg *Config) *ordering.Service {
@@ -25,7 +24,6 @@ func newOrdering(b *Broker, cfg *Config) *ordering.Service {
 		},
 		CheckMaster: b.checkMaster, Publish: b.replication.PublishLeases,
 		CheckProgress: func() error { return b.replication.CheckReadable() },
-		PeerKeys:      func() []remoting.Credentials { return b.Guard().PeerKeys() },
 		OrderedGroups: func(topic string) []string {
 			return slices.DeleteFunc(b.positions.Groups(topic), func(name string) bool {
 				group, known := b.groups.Get(name)

@@ -296,18 +296,28 @@ func (k *keyed) requireOrderWhenBrokerBJoins() {
 	k.requireOrder(k.consume(group, func() time.Duration { return 20 * time.Millisecond }).bodies)
 }
 
+func newKeyedWithACL(t *testing.T, internalCredentials string) *keyed {
+	t.Helper()
+	o := options(map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "bindAddress": "127.0.0.1",
+		"initAuthenticationUser": `{"username":"admin","password":"of-admin"}`, "innerClientAuthenticationCredentials": internalCredentials})
+	o.Keys = remoting.Credentials{AccessKey: "admin", SecretKey: "of-admin"}
+	return newKeyedWith(t, true, o)
+}
+
 func TestTheOrderHoldsWithACL(t *testing.T) {
 	t.Parallel()
-	for name, inner := range map[string]string{"internal credentials": `{"accessKey":"inner","secretKey":"of-inner"}`, "no internal credentials": ""} {
-		t.Run(name, func(t *testing.T) {
-			o := options(map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", "bindAddress": "127.0.0.1",
-				"initAuthenticationUser": `{"username":"admin","password":"of-admin"}`, "innerClientAuthenticationCredentials": inner})
-			o.Keys = remoting.Credentials{AccessKey: "admin", SecretKey: "of-admin"}
-			k := newKeyedWith(t, true, o)
-			k.admin("createUser", "-b", k.other.Addr, "-u", "a-local-admin", "-p", "of-broker-b", "-t", "Super")
-			k.requireOrderWhenBrokerBJoins()
-		})
-	}
+	newKeyedWithACL(t, `{"accessKey":"inner","secretKey":"of-inner"}`).requireOrderWhenBrokerBJoins()
+}
+
+func TestDoctorReportsBrokersThatCannotAgreeOnAPlacement(t *testing.T) {
+	t.Parallel()
+	k := newKeyedWithACL(t, "")
+	k.setQueues(k.other, 2)
+	k.sendRounds(k.goProducer(), 1)
+	await(t, "a warning", func() bool {
+		out, _ := k.tryAdmin("doctor")
+		return strings.Contains(strings.Join(strings.Fields(out), " "), "cannot keep message groups in order")
+	})
 }
 
 func TestTheOrderHoldsInANamespace(t *testing.T) {

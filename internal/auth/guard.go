@@ -193,7 +193,7 @@ func (g *Guard) Sign(ctx context.Context, req *protocol.Command, from string) *p
 
 func (g *Guard) signerOf(req *protocol.Command) (*account, error) {
 	user, _ := req.Field(protocol.ExtAccessKey)
-	return g.authenticate(user, func(a *account) bool { return a.secret.Signed(req) || a.signedByPeer(req) })
+	return g.authenticate(user, func(a *account) bool { return a.secret.Signed(req) })
 }
 
 // preAuthenticated returns the account of a user whose signature has already been verified elsewhere.

@@ -90,6 +90,21 @@ func fencesWaiting(s *Snapshot) (found []*Finding) {
 	return found
 }
 
+// placementsDenied finds the Brokers that cannot agree on placements with another.
+func placementsDenied(s *Snapshot) (found []*Finding) {
+	for _, b := range s.reportingBrokers() {
+		if denials := b.report.PlacementDenials; len(denials) > 0 {
+			found = append(found, &Finding{
+				Level: Warning, Subject: b.Name, ServerSide: true,
+				What:     i18n.T("cannot keep message groups in order across a change or an outage"),
+				Evidence: i18n.T("{1} also has the topic {2}, and rejects this Broker's requests.", denials[0].Broker, denials[0].Topic),
+				Remedy:   i18n.T("Give all Brokers the same innerClientAuthenticationCredentials, and restart them."),
+			})
+		}
+	}
+	return found
+}
+
 func reorderings(s *Snapshot) (found []*Finding) {
 	seen := map[[2]string]bool{}
 	for _, b := range s.reportingBrokers() {

@@ -85,6 +85,7 @@ var warningRules = []rule{
 	newRule("rebalancing", "Consumers keep joining and leaving", "Check for crashes", groups(rebalancing)),
 	newRule("acks-late", "Processing outlasts the invisible time", "Raise that time", groups(acksLate)),
 	newRule("fifo-unordered", "A FIFO topic is consumed unordered", "Order the listener or group", groups(fifoUnordered)),
+	newRule("order-unprotected", "ACL keeps Brokers from agreeing on the queues of message groups", "Set the internal credentials", placementsDenied),
 	newRule("retry-topic-shared", "Two groups share a retry topic", "Set `enableRetryTopicV2`", groups(retryTopicShared)),
 	newRule("dead-letters", "A group has new dead letters", "Resend them", groups(newDeadLetters)),
 	newRule("topic-unread", "No group reads an active topic", "Start a consumer", topicsUnread),

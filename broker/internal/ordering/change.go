@@ -6,6 +6,7 @@
 package ordering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -159,6 +160,7 @@ func (s *Service) reconcile(ctx context.Context, t *topic, in intent) error {
 		defer s.learn(t, &current) // not earlier, because a seal expects the version that this Broker has reported
 	}
 	next := v.wanted(&current, in.gone)
+	s.noteDenial(t, v, next.Queues)
 	switch {
 	case len(next.Queues) == 0: // nothing is writable, so there is nowhere to move to
 		next = current
@@ -176,6 +178,24 @@ func (s *Service) reconcile(ctx context.Context, t *topic, in intent) error {
 		return err
 	}
 	return s.propose(ctx, t, v, next)
+}
+
+// noteDenial records the first Broker with write queues that cannot take part because of its ACL.
+func (s *Service) noteDenial(t *topic, v *view, wanted []placement.Queues) {
+	denier := ""
+	for _, q := range wanted {
+		if err := v.failures[q.Broker]; errors.Is(err, errUnsupported) && isDenied(err) {
+			denier = cmp.Or(denier, q.Broker)
+		}
+	}
+	t.mu.Lock()
+	isNews := denier != "" && t.deniedBy == ""
+	t.deniedBy = denier
+	t.mu.Unlock()
+	if isNews {
+		s.Log.Warn().Str("topic", t.name).Str("broker", denier).
+			Msg("another broker rejects this one's requests, so message groups can lose their order; give all brokers the same innerClientAuthenticationCredentials")
+	}
 }
 
 // checkResponded fails if a Broker that a change needs is down. The first placement needs all, because any may have a placement.

@@ -25,9 +25,9 @@ import (
 	"rocketd/internal/base/notify"
 	"rocketd/internal/base/ttlcache"
 	"rocketd/internal/model/deletion"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/placement"
 	"rocketd/protocol"
-	"rocketd/remoting"
 	"rocketd/store"
 	"rocketd/store/metadata"
 )
@@ -55,7 +55,6 @@ type Deps struct {
 	CheckMaster   func() error                      // fails unless this Broker can store messages
 	CheckProgress func() error                      // fails unless this Broker has the current consumer offsets
 	Publish       func() error                      // makes the result of Snapshot durable, also on the slaves
-	PeerKeys      func() []remoting.Credentials     // what to sign with, if the Broker has ACL but no internal credentials
 	OrderedGroups func(topic string) (all []string) // the groups that consume a topic in order
 }
 
@@ -98,6 +97,7 @@ type topic struct {
 	closed   bool // a seal is reading the ends of the queues, so no send may begin
 	storing  int  // the sends that are being stored
 	sealedAt time.Time
+	deniedBy string // a Broker whose ACL keeps the topic from having a placement
 	schedule
 }
 
@@ -258,4 +258,17 @@ func (s *Service) PlacedTopics() (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// Denials returns the topics that have no placement because a Broker rejects this one's requests, sorted by name.
+func (s *Service) Denials() (all []diagnostics.PlacementDenial) {
+	for name, t := range s.topics.All() {
+		t.mu.Lock()
+		if t.deniedBy != "" {
+			all = append(all, diagnostics.PlacementDenial{Topic: name, Broker: t.deniedBy})
+		}
+		t.mu.Unlock()
+	}
+	slices.SortFunc(all, func(a, b diagnostics.PlacementDenial) int { return strings.Compare(a.Topic, b.Topic) })
+	return all
 }

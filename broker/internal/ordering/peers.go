@@ -11,7 +11,6 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -136,7 +135,7 @@ func (p *peers) send(ctx context.Context, broker string, req *protocol.Command) 
 	if err != nil {
 		return nil, err
 	}
-	resp, err := p.s.callSigned(ctx, addr, req)
+	resp, err := p.s.Cluster.Call(ctx, addr, req)
 	switch {
 	case isDenied(err) && p.s.stateOf(p.topic).reliesOn(broker): // it counts as down, or a wrong password would break the order
 		return nil, fmt.Errorf("%w; give all Brokers the same innerClientAuthenticationCredentials", err)
@@ -148,23 +147,6 @@ func (p *peers) send(ctx context.Context, broker string, req *protocol.Command) 
 		return nil, err
 	}
 	return resp.Body, nil
-}
-
-// callSigned tries the PeerKeys until the other Broker accepts one.
-func (s *Service) callSigned(ctx context.Context, addr string, req *protocol.Command) (resp *protocol.Command, err error) {
-	keys := s.PeerKeys()
-	if len(keys) == 0 {
-		return s.Cluster.Call(ctx, addr, req)
-	}
-	for _, key := range keys {
-		signed := *req
-		signed.Fields = slices.Clone(req.Fields)
-		key.Sign(&signed)
-		if resp, err = s.Cluster.Call(ctx, addr, &signed); !isDenied(err) {
-			break
-		}
-	}
-	return resp, err
 }
 
 // isDenied recognizes the rejections of ACL 2.0, and those of ACL 1.0, which have the code SystemError.

@@ -32,6 +32,12 @@ type FenceMessage struct {
 	MessageGroup string `json:"messageGroup,omitempty"`
 }
 
+// PlacementDenial is a topic whose message groups have no placement, because a Broker rejects the reporting one's requests.
+type PlacementDenial struct {
+	Topic  string `json:"topic"`
+	Broker string `json:"brokerName"`
+}
+
 // Reordering is a change of a topic's queues that may have reordered the messages of remoting producers.
 type Reordering struct {
 	protocol.OrderRisk

@@ -114,6 +114,8 @@ type BrokerReport struct {
 	PlacedTopics    []string         `json:"placedTopics,omitempty"` // their message groups have a placement
 	Reorderings     []Reordering     `json:"reorderings,omitempty"`
 
+	PlacementDenials []PlacementDenial `json:"placementDenials,omitempty"`
+
 	BroadcastClients []BroadcastClient `json:"broadcastClients,omitempty"`
 
 	Replies *ReplyReport `json:"replies,omitempty"` // nil if the Broker does not record them
