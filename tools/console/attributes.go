@@ -160,7 +160,7 @@ func (e *editor[C]) errAttributeRange(key string, lowest, highest int64) error {
 
 // rejectOnJava returns an error if changes set an attribute of rocketd on a Broker that runs Apache RocketMQ.
 func (e *editor[C]) rejectOnJava(b *doctor.Broker, changes map[string]string) error {
-	for _, key := range e.rocketdOnly {
+	for _, key := range e.schema.Own() {
 		if changes["+"+key] != "" && rocketdVersion(b) == "" {
 			name := "attributes"
 			if at := slices.IndexFunc(e.settings, func(s setting[C]) bool { return s.attribute == key }); at >= 0 {

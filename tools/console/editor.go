@@ -27,8 +27,6 @@ type editor[C any] struct {
 	defaults   func(name string) *C
 	attributes func(*C) *map[string]string
 	schema     attribute.Schema
-	// rocketdOnly are the attributes of schema that Apache RocketMQ rejects.
-	rocketdOnly []string
 
 	read    func(rq *request, addr, name string) (*C, error) // returns nil if the Broker has no such topic or group
 	write   func(rq *request, addr string, cfg *C) (warning string, err error)

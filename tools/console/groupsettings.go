@@ -32,11 +32,10 @@ var groupEditor = &editor[protocol.GroupConfig]{
 		boolSetting(i18n.T("Broadcasting allowed"), "broadcast", func(cfg *protocol.GroupConfig) *bool { return &cfg.ConsumeBroadcastEnable }),
 		boolSetting(i18n.T("Consumption enabled"), "enabled", func(cfg *protocol.GroupConfig) *bool { return &cfg.ConsumeEnable }),
 	},
-	defaults:    protocol.NewGroupConfig,
-	attributes:  func(cfg *protocol.GroupConfig) *map[string]string { return &cfg.Attributes },
-	schema:      attribute.Group,
-	rocketdOnly: []string{attribute.SubscriptionHold, attribute.ConsumeFrom, attribute.ConsumeTopics},
-	read:        (*request).groupConfigAt,
+	defaults:   protocol.NewGroupConfig,
+	attributes: func(cfg *protocol.GroupConfig) *map[string]string { return &cfg.Attributes },
+	schema:     attribute.Group,
+	read:       (*request).groupConfigAt,
 	write: func(rq *request, addr string, cfg *protocol.GroupConfig) (string, error) {
 		return sendTo(addr, withJSON(adminclient.Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{}), cfg))(rq)
 	},

@@ -35,10 +35,9 @@ var topicEditor = &editor[protocol.TopicConfig]{
 		cfg.Attributes = map[string]string{attribute.MessageType: "NORMAL"}
 		return cfg
 	},
-	attributes:  func(cfg *protocol.TopicConfig) *map[string]string { return &cfg.Attributes },
-	schema:      attribute.Topic,
-	rocketdOnly: []string{attribute.DedupWindow, attribute.ExpireAfter, attribute.GroupFailover},
-	read:        (*request).topicConfigAt,
+	attributes: func(cfg *protocol.TopicConfig) *map[string]string { return &cfg.Attributes },
+	schema:     attribute.Topic,
+	read:       (*request).topicConfigAt,
 	write: func(rq *request, addr string, cfg *protocol.TopicConfig) (string, error) {
 		return sendTo(addr, adminclient.Request(protocol.UpdateAndCreateTopic, protocol.CreateTopicHeader{
 			Topic: cfg.TopicName, DefaultTopic: message.DefaultTopic, ReadQueueNums: cfg.ReadQueueNums, WriteQueueNums: cfg.WriteQueueNums,

@@ -23,6 +23,7 @@ type rule struct {
 	number   bool
 	boolean  bool
 	valid    func(value string) error
+	own      bool // Apache RocketMQ rejects the attribute
 }
 
 // Attribute keys, and the values that the Broker acts on.
@@ -58,28 +59,33 @@ type Schema map[string]rule
 // Fixed returns the default of an attribute that can be set only at creation, and "" for any other.
 func (s Schema) Fixed(key string) string { return s[key].fixed }
 
-// Topic has the topic attributes of Apache RocketMQ, and DedupWindow, ExpireAfter, GroupFailover, GroupSeen and Trace.
+// Own returns the sorted keys of the attributes that only rocketd has.
+func (s Schema) Own() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(key string) bool { return !s[key].own })
+}
+
+// Topic has the attributes of a topic.
 var Topic = Schema{
 	QueueType:               {fixed: SimpleQueue, values: []string{SimpleQueue, BatchQueue}},
 	CleanupPolicy:           {fixed: "DELETE", values: []string{"DELETE", Compaction}},
 	MessageType:             {values: []string{"UNSPECIFIED", Mixed, "TRANSACTION", "PRIORITY", "FIFO", "DELAY", Lite, "NORMAL"}},
 	ReserveTime:             {number: true, min: -1, max: math.MaxInt64},
-	DedupWindow:             {number: true, min: 0, max: MaxDedupWindowSeconds},
-	ExpireAfter:             {number: true, min: 0, max: MaxExpireAfterSeconds},
-	GroupFailover:           {boolean: true},
-	GroupSeen:               {boolean: true},
-	Trace:                   {boolean: true},
+	DedupWindow:             {own: true, number: true, min: 0, max: MaxDedupWindowSeconds},
+	ExpireAfter:             {own: true, number: true, min: 0, max: MaxExpireAfterSeconds},
+	GroupFailover:           {own: true, boolean: true},
+	GroupSeen:               {own: true, boolean: true},
+	Trace:                   {own: true, boolean: true},
 	"lite.topic.expiration": {number: true, min: -1, max: 43_200}, // the maximum is 30 days, in minutes
 }
 
-// Group has the consumer group attributes of Apache RocketMQ, and those with a named constant, which Java rejects.
+// Group has the attributes of a consumer group.
 var Group = Schema{
-	SubscriptionHold:                    {boolean: true},
-	ConsumeMode:                         {values: []string{Broadcast, Clustering}},
-	ConsumeFrom:                         {valid: checkConsumeFrom},
-	ConsumeTopics:                       {valid: checkConsumeTopics},
-	ConsumeTags:                         {valid: checkConsumeTags},
-	OrderBy:                             {values: []string{OrderByKey, OrderByQueue}},
+	SubscriptionHold:                    {own: true, boolean: true},
+	ConsumeMode:                         {own: true, values: []string{Broadcast, Clustering}},
+	ConsumeFrom:                         {own: true, valid: checkConsumeFrom},
+	ConsumeTopics:                       {own: true, valid: checkConsumeTopics},
+	ConsumeTags:                         {own: true, valid: checkConsumeTags},
+	OrderBy:                             {own: true, values: []string{OrderByKey, OrderByQueue}},
 	"priority.factor":                   {number: true, min: 0, max: 100},
 	"lite.bind.topic":                   {},
 	"lite.sub.model":                    {values: []string{"Shared", "Exclusive"}},

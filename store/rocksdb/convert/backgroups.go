@@ -37,9 +37,7 @@ func warnOfGroups(c *conversion) error {
 		c.warn("Apache RocketMQ starts a new group at the end of its queues. To keep the messages since their creation, "+
 			"first start rocketd and the consumers of these groups: %s", names)
 	}
-	for _, key := range []string{
-		attribute.ConsumeFrom, attribute.ConsumeTopics, attribute.ConsumeTags, attribute.ConsumeMode, attribute.SubscriptionHold, attribute.OrderBy,
-	} {
+	for _, key := range attribute.Group.Own() {
 		if names := named(func(g *protocol.GroupConfig) bool { return g.Attributes[key] != "" }); names != "" {
 			c.warn("Apache RocketMQ ignores the attribute %[1]s, and rejects every change that names it. To remove it, "+
 				"first start rocketd and run mqadmin updateSubGroup --keep --attributes=-%[1]s for these groups: %[2]s", key, names)
