@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // admin_delete.go: DELETE_SUBSCRIPTIONGROUP(207), DELETE_TOPIC_IN_BROKER(215). Java: AdminBrokerProcessor.
-// Outcomes: Success, also for unknown names; 215: InvalidParameter for invalid names and for system topics.
+// Outcomes: Success, also for unknown names; 215: InvalidParameter for invalid names and for system topics, and
+// IllegalOperation for a retry topic that a group pops (admin_sharedretry.go).
 // Deviation: deleting a group's offsets also drops its in-flight POP messages and its POP retry topics; Java delivers them
 // to a new group of the same name.
 
@@ -71,6 +72,11 @@ func (d *deleter) deleteTopic(ctx context.Context, c *remoting.Call, req *protoc
 	if d.config().ValidateSystemTopicWhenUpdate && d.isSystemTopic(req.Topic) {
 		return nil, systemTopicConflict(req.Topic)
 	}
+	if !rpc.FromTool(c.Request()) { // otherwise a user has named this very topic
+		if err := d.checkNotPopped(req.Topic); err != nil {
+			return nil, err
+		}
+	}
 	toDelete := []string{req.Topic}
 	for _, group := range d.retryTopics().Groups(req.Topic) {
 		// A crash may have lost the offsets of a group, and a deleted group may have left its offsets.
@@ -125,7 +131,7 @@ func (d *deleter) releaseOwner(kind protocol.Resource, name string) error {
 }
 
 // popRetryTopics returns the existing POP retry topics of a topic and group that must be deleted along with either of
-// them.
+// them. It omits one that another group shares.
 func (d *deleter) popRetryTopics(topic, group string) (names []string) {
 	if !d.config().ClearRetryTopicWhenDeleteTopic {
 		return nil
@@ -133,7 +139,8 @@ func (d *deleter) popRetryTopics(topic, group string) (names []string) {
 	for _, name := range []string{message.PopRetryTopic(topic, group), message.PopRetryTopicV2(topic, group)} {
 		_, exists := d.topics.Get(name)
 		exists = exists || d.cleaner.store().HasQueues(name) // an earlier deletion has failed
-		if _, ownedByOtherGroup := d.groups.Get(strings.TrimPrefix(name, message.RetryPrefix)); exists && !ownedByOtherGroup {
+		_, pushed := d.groups.Get(strings.TrimPrefix(name, message.RetryPrefix))
+		if _, _, popped := d.popReader(name, group); exists && !pushed && !popped {
 			names = append(names, name)
 		}
 	}

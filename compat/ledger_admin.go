@@ -9,6 +9,11 @@ var adminLedger = []Entry{
 	{"no-body", "admin", Deliberate, "A subscription group request without a body fails with SYSTEM_ERROR. Apache RocketMQ reports success and creates nothing.", "Only a faulty client sends such a request.", nil},
 	{"broker-config-list", "admin", Deliberate, "GET_BROKER_CONFIG lists only the keys that rocketd uses.", "Listing the others would report limits and checks that are not in effect. The Apache RocketMQ tools work without them.", nil},
 	{"reported-version", "admin", Deliberate, "rocketd reports the version V5_5_0. The FAQ address in its error texts, the output of getLiteGroupInfo, and bloomFilterData in that of queryCq are also those of Apache RocketMQ 5.5.0.", "Scripts match these texts.", nil},
+	{"shared-retry-deletion", "admin", Deliberate,
+		"DELETE_TOPIC_IN_BROKER fails with ILLEGAL_OPERATION for %RETRY%GROUP_TOPIC while GROUP pops from TOPIC, unless rocketd's deleteTopic sends it. " +
+			"Apache RocketMQ's deleteSubGroup for a group named GROUP_TOPIC then prints the error, and leaves that group's dead-letter topic. " +
+			"Deleting a group or topic keeps a POP retry topic that another group shares.",
+		"Apache RocketMQ deletes the retry topic by its name, with the retries of the other group.", nil},
 	{"delete-lists", "admin", Deliberate, "DELETE_TOPIC_IN_BROKER_LIST and DELETE_SUBSCRIPTION_GROUP_LIST delete one name after another without a pause. batchDeleteTopicMaxRate and batchDeleteSubscriptionGroupMaxRate have no effect.", "At Java's 10 names per second, a long list outlasts the client's timeout.", nil},
 	{"runtime-4x", "admin", Deliberate, "GET_BROKER_RUNTIME_INFO also returns getTransferedTps and brokerVersion.", "Tools before 5.0 read the first, and rocketmq-exporter fails without the second. Extra keys break no reader.", nil},
 	{"stats-names", "admin", Deliberate, "VIEW_BROKER_STATS_DATA supports TOPIC_PUT_NUMS, TOPIC_PUT_SIZE, GROUP_GET_NUMS, GROUP_GET_SIZE, GROUP_CK_NUMS, GROUP_ACK_NUMS, SNDBCK_PUT_NUMS and the BROKER totals of puts, gets, checkpoints and acknowledgements. The other statistics of Apache RocketMQ (per queue, latencies, disk reads, commercial counters) do not exist.", "They are not measured, and the Apache RocketMQ tools do not request them. The response is the usual one for a counter without data.", nil},

@@ -6,6 +6,7 @@
 package mqadmin
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -259,17 +260,27 @@ func (s *session) warnOffsetsKept(addr, group string) {
 	}
 }
 
-// deleteEverywhere deletes a topic from all Brokers of a cluster and from the NameServers.
+// deleteEverywhere deletes a topic from all Brokers of a cluster and from the NameServers. A retry topic that a Broker keeps for
+// another group also keeps its route.
 func (s *session) deleteEverywhere(topic, cluster string) error {
 	brokers, err := s.members(cluster)
 	if err != nil {
 		return err
 	}
 	removeRoute := adminclient.Request(protocol.DeleteTopicInNamesrv, protocol.DeleteTopicInNamesrvHeader{Topic: topic})
-	if err := s.deleteOnBrokers(brokers, removeRoute, func(addr string) error {
+	var kept error
+	err = s.deleteOnBrokers(brokers, removeRoute, func(addr string) error {
 		_, err := s.CallServer(addr, adminclient.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: topic}))
+		if adminclient.CodeOf(err) == protocol.IllegalOperation {
+			kept = errors.New(adminclient.ReasonOf(err))
+			return nil
+		}
 		return err
-	}); err != nil {
+	})
+	if kept != nil {
+		s.warn(kept)
+	}
+	if err != nil || kept != nil {
 		return err
 	}
 	if err := s.CallAllNameServers(removeRoute); err != nil {
