@@ -15,7 +15,9 @@ import (
 	"rocketd/broker/internal/monitor"
 	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/ratelimit"
+	"rocketd/broker/internal/redrive"
 	"rocketd/broker/internal/replication"
+	"rocketd/internal/base/metrics"
 	"rocketd/remoting"
 	"rocketd/store/archive"
 )
@@ -60,6 +62,12 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 	m.Add(b.lite.Collect, &lite.Metrics)
 	m.Add(b.accounting.Diagnosis.CollectDiscards, &diagnosis.DiscardMetrics)
 	m.Add(b.dedup.Collect, &dedup.Metrics)
+	letters := redrive.New(redriveDeps(b))
+	m.Add(func(s *metrics.Scrape) {
+		if b.replication.ActsAsMaster() {
+			letters.Collect(s)
+		}
+	}, &redrive.Metrics)
 	m.Add(b.archive.Collect, &archive.Metrics)
 	m.Add(b.archive.CollectBacklog, &backlog.Metrics)
 	return m
