@@ -4,7 +4,6 @@ package console_test
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,11 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"rocketd/internal/testing/testkit"
-	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/rmqtest"
 	"rocketd/rmqtest/grpctest"
-	"rocketd/tools/adminclient"
 )
 
 func TestAPlanIsExecutedAsPreviewedOrNotAtAll(t *testing.T) {
@@ -57,41 +54,7 @@ func TestResetIsRejectedWithRunningConsumersAndNoServerSideReset(t *testing.T) {
 	require.Zero(t, s.offset("billing", "orders", 0))
 }
 
-func TestDeadLetters(t *testing.T) {
-	t.Parallel()
-	const resend = "change=resend&group=billing&"
-	s := inProcess(t)
-	ids := s.backlog(6)
-	for _, id := range ids {
-		s.deadLetter("billing", id)
-	}
-	adminclient.Each(slices.Repeat(ids[5:], 999), func(_ int, id string) { s.deadLetter("billing", id) })
-	s.await("dead", "billing 1,005 1,005").follow("billing").follow("Continue").says(200, `State (\S+ \S+ \S+ \S+ broker-a orders 1 order-5 new ){100}Scanned 101`, "101 to 200 of 1,005")
-	require.Equal(t, 1006, strings.Count(s.get("dead.csv?group=billing").raw, "\n"))
-	s.post("plan", resend+"which=new").says(200, "Resend 1,000 dead letters", "Repeat the action")
-
-	three := resend + "pick=0/0/broker-a&pick=1/0/broker-a&pick=2/0/broker-a"
-	s.servers.Inject(rmqtest.Fault{On: rmqtest.Sends, Times: 1, Refuse: 14})
-	s.post("plan", three).confirm().says(200, "Sent: 2 of 3", "2 of them still count as new")
-	s.get("dead?group=billing").says(200, "order-0 new .* order-1 resent .* order-2 resent .* order-3 new")
-	mine, theirs := s.post("plan", resend+"pick=0/0/broker-a"), s.post("plan", resend+"pick=0/0/broker-a")
-	mine.confirm().says(200, "Sent: 1 of 1")
-	theirs.confirm().says(409, "may have been resent before")
-	require.Len(t, s.stored("%RETRY%billing"), 3)
-	s.get("dead?group=billing").says(200, "1,002 new of 1,005")
-
-	s.post("plan", resend+"to=topic&pick=3/0/broker-a").says(200, "a second time").confirm()
-	require.Equal(t, "order-3", s.stored("orders")[6].Keys())
-	s.call(s.admin, protocol.LockBatchMQ, protocol.LockBatch{ConsumerGroup: "billing", ClientID: "one", MQSet: []protocol.MessageQueue{{Topic: "orders", BrokerName: "broker-a"}}})
-	s.post("plan", resend+"pick=4/0/broker-a&pick=5/0/broker-a").confirm().says(200, "Sent: 0 of 2", "the group consumes in order")
-	s.post("plan", "change=seen&group=billing&which=new").says(200, "Mark 1,002 dead letters").confirm()
-	require.NotContains(t, s.newBrowser().serve().await("", "Highest lag").text, "new dead letter", "another console knows it, too")
-	s.mqadmin("", "updateTopicPerm -t %DLQ%billing -p 2 -b "+s.broker)
-	s.await("dead?group=billing&all=1", "mqadmin updateTopicPerm -b .* -t %DLQ%billing -p 6")
-	s.get("dead.csv?group=billing&all=1").says(409)
-}
-
-func TestACompressedBodyIsTruncatedOnThePageAndResentUnchanged(t *testing.T) {
+func TestACompressedBodyIsTruncatedOnThePageAndRedrivenUnchanged(t *testing.T) {
 	t.Parallel()
 	s := inProcess(t)
 	s.topic("orders", 1, "billing")
@@ -100,7 +63,7 @@ func TestACompressedBodyIsTruncatedOnThePageAndResentUnchanged(t *testing.T) {
 	s.deadLetter("billing", id)
 	s.await("", "1 new dead letter")
 	require.True(t, string(bomb) == s.await("message?id="+id, "Only the first 64.0 KiB").follow("Download").raw)
-	s.post("plan", "change=resend&group=billing&which=new").confirm()
+	s.post("plan", redriveAll).confirm()
 	again := s.stored("%RETRY%billing")[0]
 	require.True(t, bytes.Equal(bomb, again.Body))
 	require.Equal(t, []any{message.FlagCompressed, int32(0), s.stored("orders")[0].ID(), "kept"}, []any{again.SysFlag, again.ReconsumeTimes, again.ID(), message.ParseProperties(again.Properties)["mine"]})
@@ -126,7 +89,7 @@ func TestAConsumerWithGRPCShowsAndGetsItsDeadLetter(t *testing.T) {
 		return strings.Contains(s.get("").text, "1 new dead letter")
 	})
 	s.await("group?name=billing", `GO.* orders \(\*\)`)
-	s.post("plan", "change=resend&group=billing&which=new").says(200, "orders 1 billing only").confirm().says(200, "Sent: 1 of 1")
+	s.post("plan", redriveAll).says(200, "orders 1 %RETRY%billing_orders").confirm().says(200, "Redriven: 1 of 1")
 	s.until(func() string { return "the message" }, receive)
 	require.Equal(t, []any{"orders", []string{"order-7"}, int32(1)}, []any{got[0].GetTopic(), got[0].GetKeys(), got[0].GetDeliveryAttempt()})
 	require.Len(t, s.stored("orders"), 1)

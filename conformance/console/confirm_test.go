@@ -48,11 +48,13 @@ func changedBy(form, meanwhile string, before ...string) func(*site) (string, fu
 	}
 }
 
-func withDeadLetter(change string) func(*site) (string, func()) {
+// withDeadLetters previews a change of two dead letters, of which another console then changes one.
+func withDeadLetters(meanwhile string) func(*site) (string, func()) {
 	return func(s *site) (string, func()) {
-		s.deadLetter("billing", s.stored("orders")[0].MsgID)
-		const form = "group=billing&pick=0/0/broker-a"
-		return form, s.elsewhere(form + "&change=" + change)
+		for _, m := range s.stored("orders")[:2] {
+			s.deadLetter("billing", m.MsgID)
+		}
+		return "group=billing&which=filter", s.elsewhere("group=billing&pick=0/0/broker-a&change=" + meanwhile)
 	}
 }
 
@@ -118,8 +120,15 @@ var confirmations = map[string]confirmation{
 	}, outdated + "already been recalled", ""},
 	"commit":   {decidedMeanwhile("rollback"), outdated + "no open transaction", ""},
 	"rollback": {decidedMeanwhile("commit"), outdated + "already in its topic", ""},
-	"resend":   {withDeadLetter("resend"), outdated + "may have been resent before", "Sent: 1 of 1"},
-	"seen":     {withDeadLetter("seen"), outdated + "Mark 0 dead letters", "marked as seen"},
+	"redrive":  {withDeadLetters("discard"), outdated + "Redrive 1 dead letter to billing", "Redriven: 1 of 1"},
+	"discard":  {withDeadLetters("redrive"), outdated + "Discard 1 dead letter of billing", "Discarded: 1 of 1"},
+	"stop": {func(s *site) (string, func()) {
+		stop := s.slowRedrive()
+		return stop, func() {
+			s.mqadmin("", "redrive -g billing --discard")
+			s.until(s.log.String, func() bool { return strings.Contains(s.log.String(), "changed by someone else") })
+		}
+	}, outdated + "no longer running", ""},
 	"dismiss": {func(s *site) (string, func()) {
 		s.advance(time.Hour)
 		s.await("", "billing lag of 3")
@@ -164,7 +173,7 @@ func TestEveryChangeIsConfirmedAsPreviewed(t *testing.T) {
 			s := inProcess(t, rmqtest.Config("recallMessageEnable", "true"))
 			s.backlog(3)
 			form, meanwhile := c.arrange(s)
-			executed := func() int { return strings.Count(s.log.String(), `"what":`) }
+			executed := func() int { return strings.Count(s.log.String(), `"details":`) }
 			before := executed()
 			b := s.newTab()
 			b.open("help")

@@ -53,7 +53,7 @@ func TestInvalidRequestsAreRejectedAndChangeNothing(t *testing.T) {
 	s.post("apply", skipAll+"&plan=guessed").says(410)
 	for form, status := range map[string]int{
 		"change=delete": 400, "%zz": 400, "to=x&" + skipAll: 400, "to=time&" + skipAll: 400, "to=places&place=-1/0/broker-a&" + skipAll: 400,
-		"to=places&place=1/9/x&" + skipAll: 409, "group=x&" + skipAll: 404, "change=resend&group=billing&pick=1/0": 400, "change=seen&group=billing": 400,
+		"to=places&place=1/9/x&" + skipAll: 409, "group=x&" + skipAll: 404, "change=redrive&group=billing&pick=1/0": 400, "change=discard&group=billing": 400,
 		"change=send&topic=orders&body=x&keys=a%02DELAY%011": 400, "change=send&topic=TBW102&body=x": 400, "change=writing&broker=x": 404,
 		"change=hand&id=00": 404, "change=recall&broker=broker-a&topic=orders": 409, "body=" + strings.Repeat("x", 257<<10): 400,
 	} {

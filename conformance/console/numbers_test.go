@@ -74,9 +74,14 @@ func TestTrueNumbers(t *testing.T) {
 			s.await("", "billing 1 new dead letter ")
 			s.await("dead?group=billing", "orders 1 order-1 new")
 			s.await("topic?name=%25RETRY%25billing", "Consumers billing")
-			s.post("plan", "change=resend&group=billing&which=new").confirm().says(200, "Sent: 1 of 1")
-			s.await("dead?group=billing", "0 new of 1")
-			s.await("search?q=order-1", "moved to the dead-letter queue .* resent")
+			if kind == target.Java || kind == target.Java4 {
+				s.post("plan", redriveAll).says(409, "cannot redrive or discard dead letters")
+				s.await("search?q=order-1", "broker-a cannot redrive dead letters")
+			} else {
+				s.post("plan", redriveAll).confirm().says(200, "Redriven: 1 of 1")
+				s.await("dead?group=billing", "0 new of 1")
+				s.await("search?q=order-1", "moved to the dead-letter queue .* redriven")
+			}
 
 			s.send("orders", 0, "later", "DELAY", "2")
 			s.sendWith(message.TranPrepared, "orders", 0, "half", "TRAN_MSG", "true", "PGROUP", "shop")

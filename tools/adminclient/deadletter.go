@@ -1,39 +1,52 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// deadletter.go: a consumer group's dead-letter queue (DLQ), and how much of it operators have reviewed. Codes: 14, 15,
-// 200, 202.
+// deadletter.go: a consumer group's dead-letter queue (DLQ) on any kind of Broker. Codes: 14, 202, 9485.
 
 package adminclient
 
 import (
-	"rocketd/compat/fastjson"
+	"rocketd/internal/model/deadletter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 )
 
-// SeenGroup is the consumer group whose offsets record which dead letters an operator has marked as seen. As ordinary
-// consumer offsets, they survive a restart and are shared by all consoles.
-const SeenGroup = "CONSOLE"
+// SeenGroup is the consumer group that the console of 0.3.0 creates.
+const SeenGroup = deadletter.SeenGroup
 
-// DeadLetters describes a consumer group's dead-letter queue on one Broker. First, Seen and End are queue offsets.
+// DeadLetters describes a consumer group's dead-letter queue on one Broker.
 type DeadLetters struct {
-	Queue            protocol.MessageQueue
-	Addr             string
-	First, Seen, End int64
-	NewestMs         int64
+	deadletter.Queue
+	Holder Holder
+	Before int64 // see deadletter.Selection
+	// Stateless is set for Apache RocketMQ and rocketd 0.3.0, which can neither redrive nor discard. Their dead letters are
+	// discarded below FirstNew, and new from there on.
+	Stateless bool
 }
 
 // DeadLettersAt returns the state of a consumer group's dead-letter queue on one Broker.
 func (a *Admin) DeadLettersAt(at Holder, group string) (DeadLetters, error) {
-	d := DeadLetters{Queue: protocol.MessageQueue{Topic: message.DLQTopic(group), BrokerName: at.Name}, Addr: at.Addr}
-	stats, err := a.TopicStatsAt(at.Addr, d.Queue.Topic)
-	if err != nil {
-		return d, err
+	resp, err := a.QueryDeadLetters(at, group, deadletter.Request{})
+	if CodeOf(err) == protocol.RequestCodeNotSupported {
+		return a.StatelessDeadLettersAt(at, group)
+	} else if err != nil {
+		return DeadLetters{}, err
 	}
-	seen, err := a.Committed(at.Addr, SeenGroup, d.Queue)
-	q := stats.OffsetTable[d.Queue]
-	d.First, d.Seen, d.End, d.NewestMs = q.MinOffset, min(max(seen, q.MinOffset), q.MaxOffset), q.MaxOffset, q.LastUpdateTimestampMs
-	return d, err
+	return DeadLetters{Queue: resp.Queue, Holder: at, Before: resp.Before}, nil
+}
+
+// StatelessDeadLettersAt is DeadLettersAt for a Broker without GET_DEAD_LETTERS.
+func (a *Admin) StatelessDeadLettersAt(at Holder, group string) (DeadLetters, error) {
+	mq := protocol.MessageQueue{Topic: message.DLQTopic(group), BrokerName: at.Name}
+	stats, err := a.TopicStatsAt(at.Addr, mq.Topic)
+	if err != nil {
+		return DeadLetters{}, err
+	}
+	seen, err := a.Committed(at.Addr, SeenGroup, mq)
+	stored := stats.OffsetTable[mq]
+	q := deadletter.Queue{First: stored.MinOffset, End: stored.MaxOffset, NewestMs: stored.LastUpdateTimestampMs}
+	q.FirstNew = min(max(seen, q.First), q.End)
+	q.Counts = deadletter.Counts{New: q.End - q.FirstNew, Discarded: q.FirstNew - q.First}
+	return DeadLetters{Queue: q, Holder: at, Stateless: true}, err
 }
 
 // Committed returns a consumer group's committed offset in a queue, or 0 if it has none.
@@ -43,20 +56,4 @@ func (a *Admin) Committed(addr, group string, mq protocol.MessageQueue) (int64, 
 		return 0, nil
 	}
 	return offset, err
-}
-
-// MarkSeen marks the dead letters before offset end as seen, creating SeenGroup if necessary.
-func (a *Admin) MarkSeen(d DeadLetters, end int64) error {
-	err := a.Commit(d.Addr, SeenGroup, d.Queue.Topic, 0, end)
-	if CodeOf(err) != protocol.SubscriptionGroupNotExist {
-		return err
-	}
-	req := Request(protocol.UpdateAndCreateSubscriptionGroup, protocol.Empty{})
-	if req.Body, err = fastjson.Marshal(protocol.NewGroupConfig(SeenGroup)); err != nil {
-		return err
-	}
-	if _, err := a.CallBroker(d.Addr, req); err != nil {
-		return err
-	}
-	return a.Commit(d.Addr, SeenGroup, d.Queue.Topic, 0, end)
 }

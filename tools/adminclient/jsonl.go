@@ -12,6 +12,7 @@ import (
 	"io"
 	"unicode/utf8"
 
+	"rocketd/internal/model/deadletter"
 	"rocketd/protocol/message"
 )
 
@@ -20,10 +21,16 @@ const maxDecompressedBytes = 16 << 20
 
 // WriteJSONL writes one line, with body in place of the message's.
 func WriteJSONL(w io.Writer, m *Message, body []byte, compressed bool) error {
+	return WriteDeadLetterJSONL(w, m, body, compressed, "")
+}
+
+// WriteDeadLetterJSONL is WriteJSONL with the state of a dead letter.
+func WriteDeadLetterJSONL(w io.Writer, m *Message, body []byte, compressed bool, state deadletter.State) error {
 	line := struct {
 		MessageView
-		PropertiesBase64 []byte `json:"propertiesBase64,omitempty"` // the stored properties, if JSON strings cannot hold them
-	}{MessageView: m.View(false)}
+		PropertiesBase64 []byte           `json:"propertiesBase64,omitempty"` // the stored properties, if JSON strings cannot hold them
+		DeadLetterState  deadletter.State `json:"deadLetterState,omitempty"`
+	}{MessageView: m.View(false), DeadLetterState: state}
 	line.BrokerName, line.BodyBase64, line.Properties = m.Holder.Name, base64.StdEncoding.EncodeToString(body), message.ParseProperties(m.Properties)
 	line.MsgID = cmp.Or(line.Properties[message.PropUniqKey], line.MsgID)
 	line.Tags, line.Keys = line.Properties[message.PropTags], line.Properties[message.PropKeys]

@@ -25,9 +25,10 @@ const (
 type outcome struct {
 	page
 	result      any
-	failed      bool   // the change failed, completely or in part
-	unconfirmed bool   // a message was stored, but its flush or replication timed out
-	details     string // additional details for the audit log
+	failed      bool     // the change failed, completely or in part
+	unconfirmed bool     // a message was stored, but its flush or replication timed out
+	details     string   // additional details for the audit log
+	run         *deadRun // set if the change continues in the background
 
 	id, user string
 	at       time.Time
@@ -67,7 +68,7 @@ func (l outcomeLog) list(user string) (own []*outcome, full bool) {
 
 func (rq *request) changes() (*page, error) {
 	if o := rq.outcomes.get(rq.form.Get("id"), rq.viewer.name); o != nil {
-		return new(o.page), nil
+		return new(o.current().page), nil
 	}
 	p := &page{
 		Nav: "changes", Title: i18n.T("Changes"),
@@ -86,7 +87,7 @@ func (rq *request) changes() (*page, error) {
 		Columns: []column{textColumn(i18n.T("Time")), textColumn(i18n.T("Change")), textColumn(i18n.T("Result"))},
 	}
 	for _, o := range paged(rq, &s, own) {
-		s.add(text(o.at), cell{Text: o.Title, Link: pageURL("changes", "id", o.id)}, o.Notices[0])
+		s.add(text(o.at), cell{Text: o.Title, Link: pageURL("changes", "id", o.id)}, o.current().Notices[0])
 	}
 	p.add(s)
 	return p, nil

@@ -137,7 +137,7 @@ type Console struct {
 	failedLogins hashedCache[int] // failed logins, by client IP and by client IP with user name
 	plans        hashedCache[*shownPlan]
 	outcomes     outcomeLog
-	resent       hashedCache[resentLetters] // dead letters that were resent but not yet marked as seen, by queue
+	deadRuns     deadRuns
 
 	localCalls chan struct{} // semaphore that limits concurrent in-process calls to the Broker
 	cpuMu      sync.Mutex    // serializes CPU-heavy work such as rendering and password hashing
@@ -153,7 +153,7 @@ func New(cfg web.ConsoleConfig, deps Deps) *Console {
 		audit:  deps.Log.With().Str("part", "audit").Str("by", "console").Logger(),
 		logins: newHashedCache[login](deps.Clock, sessionTTL, 1000), failedLogins: newHashedCache[int](deps.Clock, lockoutTime, 10_000),
 		plans: newHashedCache[*shownPlan](deps.Clock, planTTL, 64), outcomes: newOutcomeLog(deps.Clock),
-		resent: newHashedCache[resentLetters](deps.Clock, 72*time.Hour, 256), localCalls: make(chan struct{}, maxLocalCalls),
+		deadRuns: newDeadRuns(), localCalls: make(chan struct{}, maxLocalCalls),
 	}
 	c.rejections = c.audit.Sample(&zerolog.BurstSampler{Burst: 100, Period: time.Minute})
 	c.watcher = newWatcher(deps.Clock, cfg.ConsoleWebhookURL != "")

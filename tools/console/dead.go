@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"rocketd/internal/model/deadletter"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/tools/adminclient"
@@ -17,50 +18,33 @@ import (
 )
 
 func (rq *request) deadLetterSummary() *page {
-	s := section{Empty: i18n.T("No dead letters."), Columns: []column{textColumn(i18n.T("Group")), numberColumn(i18n.T("New")), numberColumn(i18n.T("All")), numberColumn(i18n.T("Newest"))}}
-	fresh := func(g *doctor.Group) int64 { n, _, _ := g.DeadLetters(); return n }
+	s := section{Empty: i18n.T("No dead letters."), Columns: []column{
+		textColumn(i18n.T("Group")), numberColumn(i18n.T("New")), numberColumn(i18n.T("Redriven")), numberColumn(i18n.T("Discarded")),
+		numberColumn(i18n.T("Newest")),
+	}}
 	groups := slices.DeleteFunc(slices.Clone(rq.cluster.Groups), func(g *doctor.Group) bool { return rq.cluster.Topic(message.DLQTopic(g.Name)) == nil })
-	slices.SortStableFunc(groups, func(a, b *doctor.Group) int { return cmp.Compare(fresh(b), fresh(a)) })
+	slices.SortStableFunc(groups, func(a, b *doctor.Group) int { return cmp.Compare(countStates(b.Dead).New, countStates(a.Dead).New) })
 	for _, g := range paged(rq, &s, groups) {
-		n, all, newest := g.DeadLetters()
+		counts := countStates(g.Dead)
+		_, _, newest := g.DeadLetters()
 		name := cell{Text: g.Name, Link: pageURL("dead", "group", g.Name)}
-		if n > 0 {
+		if counts.New > 0 {
 			name.Level = doctor.Warning
 		}
-		s.add(name, sum(n, g.Silent), sum(all, g.Silent), rq.age(newest.UnixMilli()))
+		s.add(name, sum(counts.New, g.Silent), sum(counts.Redriven, g.Silent), sum(counts.Discarded, g.Silent), rq.age(newest.UnixMilli()))
 	}
 	for _, b := range rq.cluster.AllServing() {
 		rq.failed(b.Name, b.Err)
 	}
-	return &page{Nav: "dead", Live: true, Title: i18n.T("Dead letters"), Lead: i18n.T("Messages that a consumer group failed to consume after all retries."), Sections: []section{s}}
+	lead := i18n.T("Messages that a consumer group failed to consume after all retries.")
+	return &page{Nav: "dead", Live: true, Title: i18n.T("Dead letters"), Lead: lead, Sections: []section{s}}
 }
 
-// deadQueues queries the current state of the dead-letter queues of the group in the form.
-func (rq *request) deadQueues() (g *doctor.Group, queues []adminclient.DeadLetters, err error) {
-	if g, err = rq.findGroup(rq.form.Get("group")); err != nil {
-		return nil, nil, err
-	}
-	for _, p := range rq.cluster.Parts(message.DLQTopic(g.Name)) {
-		if d, err := rq.DeadLettersAt(p.Broker.Holder, g.Name); !rq.failed(p.Broker.Name, err) {
-			queues = append(queues, d)
-			if sent := rq.resent.get(adminclient.QueueText(d.Queue)); len(sent.offsets) > 0 && rq.queueReplaced(sent.queue, d) {
-				rq.resent.remove(adminclient.QueueText(d.Queue))
-			}
-		}
-	}
-	return g, queues, nil
-}
-
-// deadRanges returns the offset ranges of the dead letters to list: the unseen ones, or all if the form has "all".
-func (rq *request) deadRanges(queues []adminclient.DeadLetters) (ranges []*queueRange) {
+func countStates(queues []adminclient.DeadLetters) (counts deadletter.Counts) {
 	for _, d := range queues {
-		r := &queueRange{addr: d.Addr, mq: d.Queue, from: d.Seen, end: d.End}
-		if rq.form.Has("all") {
-			r.from = d.First
-		}
-		ranges = append(ranges, r)
+		counts.Add(d.Counts)
 	}
-	return ranges
+	return counts
 }
 
 func (rq *request) dead() (*page, error) {
@@ -71,17 +55,13 @@ func (rq *request) dead() (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, fields, criteriaErr := rq.formCriteria(true)
-	fresh, all, _ := (&doctor.Group{Dead: queues}).DeadLetters()
-	p := &page{Nav: "dead", Title: i18n.T("Dead letters of {1}", g.Name), Lead: i18n.T("{1} new of {2}", fresh, all)}
-	other := cell{Text: i18n.T("Show all {1}", all), Link: pageURL("dead", "group", g.Name, "all", "1")}
+	f, filterErr := rq.formDeadFilter()
+	counts := countStates(queues)
+	p := &page{Nav: "dead", Title: i18n.T("Dead letters of {1}", g.Name), Actions: rq.exportLinks("dead", rq.form)}
+	p.Lead = i18n.T("{1} new of {2}, {3} redriven, {4} discarded", counts.New, counts.New+counts.Redriven+counts.Discarded, counts.Redriven, counts.Discarded)
 	if rq.failures != nil {
-		p.Lead, other.Text = unknown.Text, i18n.T("All")
+		p.Lead = unknown.Text
 	}
-	if rq.form.Has("all") {
-		other = cell{Text: i18n.T("Show only new"), Link: pageURL("dead", "group", g.Name)}
-	}
-	p.Actions = append([]cell{other}, rq.exportLinks("dead", rq.form)...)
 	topic := message.DLQTopic(g.Name)
 	for _, part := range rq.cluster.Parts(topic) {
 		if part.Perm&protocol.PermRead == 0 {
@@ -89,47 +69,73 @@ func (rq *request) dead() (*page, error) {
 				Code: i18n.Lines(rq.command("updateTopicPerm", "-b", part.Broker.Addr, "-t", topic, "-p", "6"))})
 		}
 	}
-	filter := &form{Action: "dead", Hidden: values("group", g.Name, "all", rq.form.Get("all")), Fields: fields, Buttons: []button{{Text: i18n.T("Filter")}}}
-	if p.add(section{Form: filter}); criteriaErr != nil {
-		rq.showError(p, filter, criteriaErr)
+	filter := &form{Action: "dead", Hidden: values("group", g.Name), Fields: f.fields, Buttons: []button{{Text: i18n.T("Filter")}}}
+	if p.add(section{Form: filter}); filterErr != nil {
+		rq.showError(p, filter, filterErr)
 		return p, nil
 	}
-	s := rq.deadTable(g.Name, queues, c)
-	if rq.mayChange() && len(s.Rows) > 0 {
-		scope := field{Label: i18n.T("Scope"), Name: "which", Options: []option{{"picked", i18n.T("selected messages")}}}
-		if c == (criteria{}) { // offer "all new" only without a filter, because it would ignore the filter
-			scope.Options = append(scope.Options, option{"new", i18n.T("all {1} new", fresh)})
-		}
-		s.Form = planForm("", values("group", g.Name), scope,
-			field{Label: i18n.T("Recipients"), Name: "to", Options: []option{{"group", i18n.T("this group only")}, {"topic", i18n.T("every group of the topic")}}})
-		s.Form.Buttons = []button{{i18n.T("Resend…"), "resend"}, {i18n.T("Mark as seen…"), "seen"}}
+	changeable, stateless := splitStateless(queues)
+	if rq.mayChange() && stateless != nil {
+		p.notice(doctor.Warning, cannotRedrive(stateless))
+	}
+	mayChange := rq.mayChange() && changeable != nil
+	s := rq.deadTable(rq.newDeadScan(g.Name, queues, f), mayChange)
+	// A change needs no permission to read the messages, and also affects those that this page has not reached.
+	if mayChange && (len(s.Rows) > 0 || len(s.Links) > 0 || rq.failures != nil) {
+		s.Form = deadForm(g.Name, f)
 	}
 	p.add(s)
 	return p, nil
 }
 
+// splitStateless returns the queues whose dead letters can be changed, and the Brokers of the others that are not empty.
+func splitStateless(queues []adminclient.DeadLetters) (changeable []adminclient.DeadLetters, stateless []string) {
+	for _, d := range queues {
+		if !d.Stateless {
+			changeable = append(changeable, d)
+		} else if d.End > d.First {
+			stateless = append(stateless, d.Holder.Name)
+		}
+	}
+	return changeable, stateless
+}
+
+func cannotRedrive(brokers []string) i18n.Phrase {
+	return i18n.T("Apache RocketMQ and rocketd 0.3.0 cannot redrive or discard dead letters. Upgrade {1}, or open a message and deliver it to one consumer.",
+		shortList(brokers))
+}
+
+func deadForm(group string, f deadFilter) *form {
+	scope := field{Label: i18n.T("Scope"), Name: "which", Options: []option{{"picked", i18n.T("selected messages")}}}
+	if f.text == "" {
+		scope.Options = append(scope.Options, option{wholeFilter, i18n.T("all that match the filter")})
+	}
+	consumer := field{Label: i18n.T("Consumers"), Name: "consumer", Options: []option{
+		{"", i18n.T("detect their kind")}, {string(deadletter.Remoting), "remoting"}, {string(deadletter.GRPC), "gRPC / POP"},
+	}}
+	change := planForm("", f.query(group), scope, field{Label: i18n.T("Limit per second"), Name: "rate", Type: "number"}, consumer)
+	change.Buttons = []button{{i18n.T("Redrive…"), "redrive"}}
+	if slices.Contains(f.States, deadletter.New) {
+		change.Buttons = append(change.Buttons, button{i18n.T("Discard…"), "discard"})
+	}
+	return change
+}
+
 // deadTable lists the matching dead letters of all Brokers, oldest first.
-func (rq *request) deadTable(group string, queues []adminclient.DeadLetters, c criteria) section {
+func (rq *request) deadTable(scan *deadScan, pickable bool) section {
 	s := section{Empty: i18n.T("Nothing to show."), Columns: []column{
-		textColumn(i18n.T("Message")), textColumn(i18n.T("Dead since")), textColumn(i18n.T("Topic")), numberColumn(i18n.T("Attempts")), textColumn(i18n.T("Keys")), textColumn(i18n.T("State")),
+		textColumn(i18n.T("Message")), textColumn(i18n.T("Dead since")), textColumn(i18n.T("Topic")), numberColumn(i18n.T("Attempts")),
+		textColumn(i18n.T("Keys")), textColumn(i18n.T("State")),
 	}}
 	render := func(m *adminclient.Message) row {
-		d := queues[slices.IndexFunc(queues, func(d adminclient.DeadLetters) bool { return d.Queue.BrokerName == m.Holder.Name })]
-		r, state := row{Expand: rq.contentURL(m), Picked: m.QueueOffset >= d.Seen}, i18n.T("seen")
-		if r.Picked && rq.resentOffsets(d)[m.QueueOffset] {
-			r.Picked, state = false, i18n.T("resent")
-		} else if r.Picked {
-			state = i18n.T("new")
+		r, id := row{Expand: rq.contentURL(m)}, messageLink(m)
+		if id.Note = rq.excerpt(m); pickable {
+			r.Pick = formatPosition(protocol.MessageQueue{BrokerName: m.Holder.Name}, m.QueueOffset)
 		}
-		if rq.mayChange() {
-			r.Pick = formatPosition(d.Queue, m.QueueOffset)
-		}
-		id := messageLink(m)
-		id.Note = rq.excerpt(m)
-		stored := cell{Text: time.UnixMilli(m.StoreTimestampMs), Note: d.Queue.BrokerName}
-		r.Cells = []cell{id, stored, topicLink(originTopic(m, group)), text(m.ReconsumeTimes), text(m.Keys()), text(state)}
+		stored := cell{Text: time.UnixMilli(m.StoreTimestampMs), Note: m.Holder.Name}
+		r.Cells = []cell{id, stored, topicLink(originTopic(m, scan.group)), text(m.ReconsumeTimes), text(m.Keys()), text(stateNames[scan.state(m)])}
 		return r
 	}
-	s.Rows, s.Links = (&scanner{request: rq, criteria: c, ranges: rq.deadRanges(queues), direction: oldestFirst, maxRows: pageRows, render: render}).run()
+	s.Rows, s.Links = (&scanner{request: rq, criteria: scan.criteria(), ranges: scan.ranges, direction: oldestFirst, maxRows: pageRows, render: render}).run()
 	return s
 }

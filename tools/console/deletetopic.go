@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"slices"
 
+	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/tools/adminclient"
@@ -63,7 +64,11 @@ func (rq *request) masterSteps(cluster string, change i18n.Phrase, req *protocol
 
 // deleteTopicSteps returns steps that delete a topic on all masters and, only if that succeeds, on the NameServers.
 func (rq *request) deleteTopicSteps(name, cluster string, stage int) []step {
-	steps := rq.masterSteps(cluster, i18n.T("delete the topic {1} and its messages", name), adminclient.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: name}))
+	req := adminclient.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: name})
+	if stage == 0 { // the user has named the topic, so a Broker deletes it even if it holds a group's retries
+		req = rpc.AsTool(req)
+	}
+	steps := rq.masterSteps(cluster, i18n.T("delete the topic {1} and its messages", name), req)
 	for i := range steps {
 		steps[i].stage, steps[i].dependent = stage, stage > 0
 	}

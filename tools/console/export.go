@@ -35,17 +35,21 @@ func (rq *request) exportLinks(path string, query url.Values) []cell {
 // export is a file of messages, in the format that the request's path names.
 type export struct {
 	*request
-	group    string // the group whose dead letters are exported, or ""
+	dead     *deadScan // nil unless dead letters are exported
 	isCSV    bool
 	file     bytes.Buffer // writes to it cannot fail
 	messages int
 }
 
-func (rq *request) newExport(group string) (*export, error) {
-	e := &export{request: rq, group: group, isCSV: strings.HasSuffix(rq.path, ".csv")}
+func (rq *request) newExport(dead *deadScan) (*export, error) {
+	e := &export{request: rq, dead: dead, isCSV: strings.HasSuffix(rq.path, ".csv")}
 	if e.isCSV {
 		// Excel needs the byte order mark to read UTF-8.
-		e.file.WriteString("\uFEFFtime,id,topic,tries,keys,tag,broker,offset,body,queue,bodyIsExcerpt\n")
+		e.file.WriteString("\uFEFFtime,id,topic,tries,keys,tag,broker,offset,body,queue,bodyIsExcerpt")
+		if dead != nil {
+			e.file.WriteString(",state")
+		}
+		e.file.WriteString("\n")
 	} else if !rq.cfg.ConsoleBodies {
 		return nil, reject(http.StatusForbidden, noBodies)
 	}
@@ -65,14 +69,18 @@ func (e *export) add(m *adminclient.Message) {
 		return
 	}
 	body, compressed := e.wholeBody(m)
+	if e.dead != nil {
+		_ = adminclient.WriteDeadLetterJSONL(&e.file, m, body, compressed, e.dead.state(m))
+		return
+	}
 	_ = adminclient.WriteJSONL(&e.file, m, body, compressed)
 }
 
-// addCSV adds a row. Its last cell says whether the body's cell differs from the body, because it is cut or escaped.
+// addCSV adds a row. The cell bodyIsExcerpt says whether the body's cell differs from the body, because it is cut or escaped.
 func (e *export) addCSV(m *adminclient.Message) {
 	topic, c := realTopic(m), content{partial: true}
-	if e.group != "" {
-		topic = originTopic(m, e.group)
+	if e.dead != nil {
+		topic = originTopic(m, e.dead.group)
 	}
 	if e.cfg.ConsoleBodies {
 		c = e.contentOf(m, maxShownBytes)
@@ -91,7 +99,10 @@ func (e *export) addCSV(m *adminclient.Message) {
 		}
 	}
 	isExcerpt := c.partial || c.compressed || cells[len(cells)-1] != string(c.bytes)
-	_ = csv.NewWriter(&e.file).WriteAll([][]string{append(cells, decimal(m.QueueID), strconv.FormatBool(isExcerpt))})
+	if cells = append(cells, decimal(m.QueueID), strconv.FormatBool(isExcerpt)); e.dead != nil {
+		cells = append(cells, string(e.dead.state(m)))
+	}
+	_ = csv.NewWriter(&e.file).WriteAll([][]string{cells})
 }
 
 // addMatches adds the matching messages of each range, queue by queue.
@@ -126,19 +137,19 @@ func (e *export) finish(name string, incomplete bool) (*page, error) {
 
 func (rq *request) exportDeadLetters() (*page, error) {
 	_, queues, err := rq.deadQueues()
-	c, _, criteriaErr := rq.formCriteria(true)
-	e, exportErr := rq.newExport(rq.form.Get("group"))
-	if err = cmp.Or(err, criteriaErr, exportErr); err != nil {
+	f, filterErr := rq.formDeadFilter()
+	e, exportErr := rq.newExport(rq.newDeadScan(rq.form.Get("group"), queues, f))
+	if err = cmp.Or(err, filterErr, exportErr); err != nil {
 		return nil, err
 	}
-	e.addMatches(c, rq.deadRanges(queues))
+	e.addMatches(e.dead.criteria(), e.dead.ranges)
 	return e.finish("dead-letters", false)
 }
 
 // exportMessages exports all results of a search, not only those of the current page.
 func (rq *request) exportMessages() (*page, error) {
 	c, _, err := rq.searchCriteria(true)
-	e, exportErr := rq.newExport("")
+	e, exportErr := rq.newExport(nil)
 	switch err = cmp.Or(err, exportErr); {
 	case err != nil:
 		return nil, err

@@ -88,7 +88,7 @@ func TestAFormErrorReturnsToTheFormWithTheInput(t *testing.T) {
 		require.Contains(t, s.submit(page, ">Preview<", c.input), `class="error"`, "the form can be submitted again")
 	}
 	s.deadLetter(s.order(1))
-	require.Regexp(t, "No dead letter is selected.*Resend…", plainText(s.submit(s.page("dead?group=billing"), "Resend…", "change=resend")))
+	require.Regexp(t, "No dead letter is selected.*Redrive…", plainText(s.submit(s.page("dead?group=billing"), "Redrive…", "change=redrive")))
 	require.Regexp(t, `value="noon"[^>]* aria-invalid`, s.page("dead?group=billing&from=noon"))
 	require.Contains(t, s.page("missing"), `<a href="./"><bdi>Back`)
 }

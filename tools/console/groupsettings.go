@@ -126,6 +126,18 @@ func (rq *request) planGroup() (*plan, error) {
 	return p, groupEditor.plan(rq, p, name, cell{Text: i18n.T("Show the group"), Link: groupLink(name).Link})
 }
 
+// retrySharers returns the other groups whose POP retry topic has the name of a group's retry topic.
+func (rq *request) retrySharers(group string) (names []string) {
+	retry := message.RetryTopic(group)
+	for _, r := range cmp.Or(rq.cluster.Topic(retry), &doctor.Topic{}).Readers {
+		if r.Group.Name != group && message.MayShareRetryTopic(retry, r.Group.Name) {
+			names = append(names, r.Group.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // planDeleteGroup plans deleting a group with its offsets, retry and dead-letter topics, like deleteSubGroup -r true.
 func (rq *request) planDeleteGroup() (*plan, error) {
 	name, cluster := rq.form.Get("name"), rq.form.Get("cluster")
@@ -138,7 +150,11 @@ func (rq *request) planDeleteGroup() (*plan, error) {
 	}
 	steps := rq.masterSteps(cluster, i18n.T("delete the group and its offsets"),
 		adminclient.Request(protocol.DeleteSubscriptionGroup, protocol.DeleteGroupHeader{GroupName: name, CleanOffset: true}))
-	for _, topic := range []string{message.RetryTopic(name), message.DLQTopic(name)} {
+	topics, sharers := []string{message.RetryTopic(name), message.DLQTopic(name)}, rq.retrySharers(name)
+	if sharers != nil {
+		topics = topics[1:]
+	}
+	for _, topic := range topics {
 		if slices.Contains(clustersOf(topicBrokers(rq.cluster.Parts(topic))), cluster) {
 			steps, needs = append(steps, rq.deleteTopicSteps(topic, cluster, 1)...), append(needs, remoting.OnTopic(topic, protocol.Delete))
 		}
@@ -154,6 +170,9 @@ func (rq *request) planDeleteGroup() (*plan, error) {
 		{i18n.T("Consumers"), live(rq.consumerCount(g))},
 	}
 	p.notice(doctor.Critical, i18n.T("The group's offsets, retries and dead letters will be deleted. This cannot be undone."))
+	if sharers != nil {
+		p.notice(doctor.Warning, i18n.T("The topic {1} is kept, because it also holds the retries of {2}.", message.RetryTopic(name), shortList(sharers)))
+	}
 	if g.Consumers() > 0 {
 		p.notice(doctor.Warning, i18n.T("Consumers are still connected. Stop them first, or they may create the group again."))
 	}

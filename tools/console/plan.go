@@ -34,8 +34,9 @@ const (
 // planners maps the form field "change" to the function that builds its plan. Planners do not modify anything.
 // Each has a case in conformance/console/confirm_test.go.
 var planners = map[string]func(*request) (*plan, error){
-	"resend":   (*request).planResend,
-	"seen":     (*request).planSeen,
+	"redrive":  (*request).planRedrive,
+	"discard":  (*request).planDiscard,
+	"stop":     (*request).planStop,
 	"offsets":  (*request).planOffsets,
 	"hand":     (*request).planConsumeDirectly,
 	"recall":   (*request).planRecall,
@@ -213,6 +214,9 @@ func (rq *request) record(p *plan, o *outcome, err error) {
 		o.result, o.failed = reasonOf(err), true
 	}
 	level, status := doctor.OK, "done"
+	if o.run != nil {
+		status = "started"
+	}
 	if o.unconfirmed {
 		level = doctor.Warning
 		o.notice(level, i18n.T("The Broker stored the messages, but the flush or replication was not confirmed for all of them. If the Broker fails now, send them again."))

@@ -166,30 +166,53 @@ func (s *shop) plan(form, want string) string {
 	return "plan=" + regexp.MustCompile(`name="plan" value="(\w+)"`).FindStringSubmatch(preview)[1]
 }
 
-func TestDeduplicationDoesNotDropAResentDeadLetter(t *testing.T) {
+func TestDeduplicationDoesNotDropARedrivenDeadLetter(t *testing.T) {
 	s := newShop(t)
 	order := s.order(1)
 	s.configure("duplicateWindowSeconds=3600")
-	for range 2 { // the first resend failed again
+	for range 2 { // the first copy failed again
 		s.deadLetter(order)
-		s.post("apply", s.plan("change=resend&which=new&to=topic", "Resend 1 dead letter"))
+		s.post("apply", s.plan("change=redrive&which=filter", "Redrive 1 dead letter"))
 	}
-	require.Equal(t, 3, len(s.Messages("orders")))
+	require.Equal(t, 2, len(s.Messages("%RETRY%billing")))
 }
 
-func TestResendStateIsResetWhenTheDLQIsRecreated(t *testing.T) {
+func TestATeamRedrivesWithoutPermissionsOnTopics(t *testing.T) {
+	s := newShop(t)
+	s.deadLetter(s.order(2))
+	grant := s.logIn()
+	grant("Group:billing", "Get")
+	s.refresh()
+	require.Equal(t, http.StatusForbidden, s.post("plan", "group=billing&change=redrive&which=filter").Code)
+	grant("Group:billing", "Get", "Sub")
+	require.Contains(t, s.page("dead?group=billing"), "all that match the filter")
+	s.post("apply", s.plan("change=redrive&which=filter", "Redrive 2 dead letters"))
+	require.Equal(t, 2, len(s.Messages("%RETRY%billing")))
+}
+
+func TestAnOlderBrokerListsDeadLettersButCannotChangeThem(t *testing.T) {
+	s := newShop(t)
+	s.deadLetter(s.order(2))
+	s.responses = map[int32]any{protocol.GetDeadLetters: protocol.RequestCodeNotSupported}
+	page := s.page("dead?group=billing")
+	require.Regexp(t, "(?s)2 new of 2.*cannot redrive or discard dead letters. Upgrade a,", page)
+	require.Equal(t, 2, strings.Count(page, "<bdi>new</bdi>"))
+	require.Equal(t, http.StatusConflict, s.post("plan", "group=billing&change=redrive&which=filter").Code)
+}
+
+func TestDeadLetterStatesAreResetWhenTheDLQIsRecreated(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		s.deadLetter(s.order(3))
-		s.post("apply", s.plan("change=resend&pick=1/0/a", "Resend 1 dead letter"))
+		s.post("apply", s.plan("change=redrive&pick=1/0/a", "Redrive 1 dead letter"))
 		s.deadLetter(s.order(1))
-		s.plan("change=resend&which=new", "Resend 3 dead letters")
-		old := s.plan("change=seen&which=new", "Mark 4")
+		s.plan("change=redrive&which=filter", "Redrive 3 dead letters")
+		old := s.plan("change=discard&which=filter", "Discard 3")
 		s.advance(time.Second)
 		s.call(adminclient.Request(protocol.DeleteTopicInBroker, protocol.DeleteTopicHeader{Topic: "%DLQ%billing"}), "")
 		s.deadLetter(s.order(4))
 		require.Equal(t, http.StatusConflict, s.post("apply", old).Code)
-		s.plan("change=resend&which=new", "Resend 4 dead letters")
+		s.plan("change=redrive&which=filter", "Redrive 4 dead letters")
 	})
 }
 
@@ -238,9 +261,7 @@ func TestFlushAndReplicationTimeoutsAreReported(t *testing.T) {
 	for status, code := range map[string]int32{
 		"FLUSH_DISK_TIMEOUT": protocol.FlushDiskTimeout, "FLUSH_SLAVE_TIMEOUT": protocol.FlushSlaveTimeout, "SLAVE_NOT_AVAILABLE": protocol.SlaveNotAvailable,
 	} {
-		s.deadLetter(s.order(2))
 		s.responses = map[int32]any{protocol.SendMessageV2: code}
-		require.Regexp(t, "(?s)Sent: 2 of 2. Not confirmed: 2.*"+warning+".*sent, but not confirmed: "+status, outcome("change=resend&which=new", "Resend 2 dead letters"))
 		require.Regexp(t, "(?s)"+status+".*"+warning, outcome("change=send&topic=orders&body=x", "test message"))
 	}
 }
@@ -249,7 +270,7 @@ func TestPreviewReportsMissingDeadLetters(t *testing.T) {
 	s := newShop(t)
 	s.deadLetter(s.order(1))
 	s.refresh()
-	for _, change := range []string{"resend", "seen"} {
+	for _, change := range []string{"redrive", "discard"} {
 		form := "group=billing&pick=0/0/a&change=" + change
 		require.NotContains(t, s.post("plan", form).Body.String(), "left out")
 		require.Contains(t, s.post("plan", form+"&pick=5/0/a&pick=0/0/b").Body.String(), "2 of the selected dead letters are left out")

@@ -65,9 +65,13 @@ type criteria struct {
 	topic          *doctor.Topic // the topic to search; nil means all topics
 	key, tag, text string
 	fromMs, toMs   int64
+	dead           *deadScan // if set, its filter must select the message too
 }
 
 func (rq *request) matches(c criteria, m *adminclient.Message) bool {
+	if c.dead != nil && c.dead.state(m) == "" {
+		return false
+	}
 	if c.key != "" && !strings.EqualFold(m.ID(), c.key) && !strings.EqualFold(m.MsgID, c.key) && !hasKeys(m, strings.Split(c.key, message.KeySeparator)) {
 		return false
 	}

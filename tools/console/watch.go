@@ -30,6 +30,7 @@ const (
 
 // Run polls the cluster and calls the webhook until ctx ends.
 func (c *Console) Run(ctx context.Context) error {
+	defer c.deadRuns.stopAll()
 	g := run.NewGroup(ctx)
 	var alerts *alerter
 	if c.watcher.alerting {

@@ -168,7 +168,7 @@ func (l *collector) findConsumers(g *Group) {
 
 func (l *collector) findDeadLetters(g *Group) {
 	for _, p := range l.Parts(message.DLQTopic(g.Name)) {
-		if d, err := l.DeadLettersAt(p.Broker.Holder, g.Name); err == nil {
+		if d, err := ReadDeadLetters(&l.Admin, p.Broker, g.Name); err == nil {
 			g.Dead = append(g.Dead, d)
 		} else if !slices.Contains(g.Silent, p.Broker.Name) {
 			g.Silent = append(g.Silent, p.Broker.Name)

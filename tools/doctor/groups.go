@@ -161,14 +161,21 @@ func (s *Snapshot) keepsUp(r *Reading) bool {
 }
 
 func newDeadLetters(s *Snapshot, g *Group) *Finding {
-	unseen, _, newest := g.DeadLetters()
-	if unseen == 0 || slices.ContainsFunc(cmp.Or(s.topics[message.DLQTopic(g.Name)], &Topic{}).Readers, s.keepsUp) {
+	fresh, _, newest := g.DeadLetters()
+	if fresh == 0 || slices.ContainsFunc(cmp.Or(s.topics[message.DLQTopic(g.Name)], &Topic{}).Readers, s.keepsUp) {
 		return nil
 	}
-	return &Finding{
-		Level: Warning, What: i18n.T("{1} new dead {1|letter|letters}", unseen),
+	f := &Finding{
+		Level: Warning, What: i18n.T("{1} new dead {1|letter|letters}", fresh),
 		Evidence: i18n.T("The latest arrived at {1}.", i18n.T("{1} ({2})", newest, i18n.Zone(newest))),
-		Remedy:   i18n.T("Fix the cause, then resend them in the console, or mark them as seen."),
-		Command:  i18n.Command("printMsg", "-t", message.DLQTopic(g.Name)), Page: "dead?group=" + url.QueryEscape(g.Name),
+		Remedy:   i18n.T("Fix the cause, then redrive or discard them."),
+		Command:  i18n.Command("redrive", "-g", g.Name, "--dry-run", "--list", "20"), Page: "dead?group=" + url.QueryEscape(g.Name),
 	}
+	for _, d := range g.Dead {
+		if d.Stateless && d.Counts.New > 0 {
+			f.Remedy = i18n.T("Fix the cause. {1} cannot redrive dead letters: upgrade it, or consume {2} with another group.", d.Holder.Name, message.DLQTopic(g.Name))
+			f.Command = i18n.Command("printMsg", "-t", message.DLQTopic(g.Name))
+		}
+	}
+	return f
 }

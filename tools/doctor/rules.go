@@ -87,7 +87,7 @@ var warningRules = []rule{
 	newRule("fifo-unordered", "A FIFO topic is consumed unordered", "Order the listener or group", groups(fifoUnordered)),
 	newRule("order-unprotected", "ACL keeps Brokers from agreeing on the queues of message groups", "Set the internal credentials", placementsDenied),
 	newRule("retry-topic-shared", "Two groups share a retry topic", "Set `enableRetryTopicV2`", groups(retryTopicShared)),
-	newRule("dead-letters", "A group has new dead letters", "Resend them", groups(newDeadLetters)),
+	newRule("dead-letters", "A group has new dead letters", "[Redrive](../retries.md#redrive) or discard them", groups(newDeadLetters)),
 	newRule("topic-unread", "No group reads an active topic", "Start a consumer", topicsUnread),
 	newRule("lag-high", "Messages wait longer than *lagAge*", "Add consumers", groups(lagging)),
 	newRule("lag-growing", "The console saw 10 minutes of growing lag", "Add consumers", groups(lagging)),

@@ -225,13 +225,13 @@ func (g *Group) Consumers() int {
 	return len(g.Online.ConnectionSet)
 }
 
-// DeadLetters returns the number of unseen dead letters, their total, and the time of the latest.
-func (g *Group) DeadLetters() (unseen, all int64, newest time.Time) {
+// DeadLetters returns the number of new dead letters, their total, and the time of the latest.
+func (g *Group) DeadLetters() (fresh, all int64, newest time.Time) {
 	var newestMs int64
 	for _, d := range g.Dead {
-		unseen, all, newestMs = unseen+d.End-d.Seen, all+d.End-d.First, max(newestMs, d.NewestMs)
+		fresh, all, newestMs = fresh+d.Counts.New, all+d.End-d.First, max(newestMs, d.NewestMs)
 	}
-	return unseen, all, time.UnixMilli(newestMs)
+	return fresh, all, time.UnixMilli(newestMs)
 }
 
 // Reading is a consumer group's lag in one topic.

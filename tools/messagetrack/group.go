@@ -101,7 +101,7 @@ func (g *groupTrace) outcome() Outcome {
 	case last == nil:
 		o = outcome(Unknown, doctor.Warning, i18n.T("Unknown: the original message was not found, only a copy for the group {1}", g.owner))
 	case last.Topic == message.DLQTopic(g.name):
-		o = outcome(DeadLetter, doctor.Critical, i18n.T("Not consumed: it is in the dead-letter queue {1}", last.Topic), i18n.T("Fix the cause, then resend it in the console."))
+		o = g.deadLetterOutcome(last)
 	case last.Topic != RealTopic(last):
 		o = g.scheduledOutcome(last, Retrying, i18n.T("Not consumed: it has failed, and waits for retry {1}", last.ReconsumeTimes))
 		o.Level = max(o.Level, doctor.Warning)
@@ -116,7 +116,7 @@ func (g *groupTrace) outcome() Outcome {
 	return o
 }
 
-// followRetries adds the events of the group's retries, dead letters and resends, and returns the latest record.
+// followRetries adds the events of the group's retries, dead letters and redrives, and returns the latest record.
 func (g *groupTrace) followRetries() (last *adminclient.Message, complete bool) {
 	topics := groupTopics(g.name, g.topic)
 	copies := g.waitingFor(topics...)
@@ -139,7 +139,7 @@ func (g *groupTrace) followRetries() (last *adminclient.Message, complete bool) 
 			e.What, e.Level, e.DeadLetter = i18n.T("moved to the dead-letter queue"), doctor.Critical, true
 			clear(failures)
 		case c.ReconsumeTimes == 0:
-			e.What, e.Level = i18n.T("resent"), doctor.OK
+			e.What, e.Level = i18n.T("redriven"), doctor.OK
 		case failures[c.ReconsumeTimes]:
 			continue
 		default:

@@ -92,7 +92,8 @@ function addControls() {
   const rows = [...main.querySelectorAll("td.pick input")];
   const all = create("input", { type: "checkbox", ariaLabel: labels.all, checked: rows.every((row) => row.checked) });
   all.onchange = () => rows.forEach((row) => (row.checked = all.checked));
-  main.querySelector("th.pick")?.append(all);
+  rows.forEach((row) => (row.onchange = () => (all.checked = rows.every((other) => other.checked))));
+  main.querySelector("th.pick")?.appendChild(create("label")).append(all, create("span", { textContent: labels.all }));
 }
 
 // An export uses the filter that the form shows, also before it is submitted.
