@@ -15,7 +15,7 @@ const (
 	// enoughKeys is the number of ready keys at which pops stop reading ahead.
 	enoughKeys = 1024
 	// minRun is how many messages of a key a push consumer gets at once, however slow it is.
-	minRun = 4
+	minRun = 8
 	// responseMs sizes a push consumer's responses: each also gets what the group acknowledges in this time in the queue. So a slow
 	// listener has many small responses to run in parallel, and a fast one few requests.
 	responseMs = 20

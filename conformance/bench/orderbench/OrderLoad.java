@@ -17,8 +17,9 @@ import org.apache.rocketmq.client.apis.consumer.PushConsumer;
 import org.apache.rocketmq.client.apis.message.MessageView;
 
 /**
- * Sends a backlog of ordered messages and consumes it, once for each input line: ADDRESS TOPIC KEYS PER_KEY THREADS LISTENER_MS LIMIT_MS POISONED.
- * The listener always fails for the first POISONED keys. The response is "result RATE FINISHED_KEYS OUT_OF_ORDER" or "error TEXT".
+ * Sends a backlog of ordered messages and consumes it, once for each input line: ADDRESS TOPIC KEYS PER_KEY THREADS LISTENER_MS LIMIT_MS POISONED PID.
+ * The listener always fails for the first POISONED keys. The response is "error TEXT", or "result RATE FINISHED_KEYS OUT_OF_ORDER"
+ * and the CPU microseconds per message of this process and of the server PID.
  */
 public class OrderLoad {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
@@ -27,6 +28,7 @@ public class OrderLoad {
     private final ClientConfiguration config;
     private final String topic;
     private final int keys, perKey, threads, listenerMs, limitMs, poisoned;
+    private final ProcessHandle server;
     private final AtomicIntegerArray next;
     private final AtomicInteger consumed = new AtomicInteger(), outOfOrder = new AtomicInteger();
     private volatile boolean ended;
@@ -54,6 +56,7 @@ public class OrderLoad {
         listenerMs = Integer.parseInt(words[5]);
         limitMs = Integer.parseInt(words[6]);
         poisoned = Integer.parseInt(words[7]);
+        server = ProcessHandle.of(Long.parseLong(words[8])).orElseThrow();
         next = new AtomicIntegerArray(keys);
     }
 
@@ -97,10 +100,11 @@ public class OrderLoad {
         PushConsumer consumer = PROVIDER.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(topic).setConsumptionThreadCount(threads)
             .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL)).setMessageListener(this::listen).build();
         await(1, 60_000);
-        long start = System.nanoTime();
+        long start = System.nanoTime(), clientCpu = cpuMicros(ProcessHandle.current()), serverCpu = cpuMicros(server);
         int before = consumed.get();
         await((keys - poisoned) * perKey, limitMs);
-        double rate = (consumed.get() - before) * 1e9 / (System.nanoTime() - start);
+        double count = Math.max(consumed.get() - before, 1), rate = count * 1e9 / (System.nanoTime() - start);
+        String cpu = (cpuMicros(ProcessHandle.current()) - clientCpu) / count + " " + (cpuMicros(server) - serverCpu) / count;
         ended = true;
         int finished = 0;
         for (int key = 0; key < keys; key++) {
@@ -113,7 +117,11 @@ public class OrderLoad {
                 e.printStackTrace();
             }
         });
-        return rate + " " + finished + " " + outOfOrder.get();
+        return rate + " " + finished + " " + outOfOrder.get() + " " + cpu;
+    }
+
+    static long cpuMicros(ProcessHandle process) {
+        return process.info().totalCpuDuration().orElseThrow().toNanos() / 1000;
     }
 
     void await(int count, long ms) {

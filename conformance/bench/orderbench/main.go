@@ -7,6 +7,7 @@ package orderbench
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -90,8 +91,9 @@ type load struct {
 }
 
 type result struct {
-	rate     float64
-	finished int // the keys whose messages were all consumed
+	rate                       float64
+	clientMicros, serverMicros float64 // CPU time per message
+	finished                   int     // the keys whose messages were all consumed
 }
 
 // run consumes a backlog in a new topic. It fails if a key is out of order.
@@ -101,7 +103,8 @@ func (c *client) run(cluster *target.Cluster, l load) (r result, err error) {
 	if err := create(cluster, name); err != nil {
 		return r, err
 	}
-	if _, err := fmt.Fprintln(c.in, cluster.GRPC(), name, keys, l.perKey, threads, l.listener.Milliseconds(), limit.Milliseconds(), l.poisoned); err != nil {
+	_, err = fmt.Fprintln(c.in, cluster.GRPC(), name, keys, l.perKey, threads, l.listener.Milliseconds(), limit.Milliseconds(), l.poisoned, cluster.Broker.PID())
+	if err != nil {
 		return r, err
 	}
 	for c.out.Scan() {
@@ -110,7 +113,7 @@ func (c *client) run(cluster *target.Cluster, l load) (r result, err error) {
 			return r, errors.New(rest)
 		case "result":
 			var outOfOrder int
-			if _, err = fmt.Sscan(rest, &r.rate, &r.finished, &outOfOrder); err == nil && outOfOrder > 0 {
+			if _, err = fmt.Sscan(rest, &r.rate, &r.finished, &outOfOrder, &r.clientMicros, &r.serverMicros); err == nil && outOfOrder > 0 {
 				err = fmt.Errorf("%d messages were out of order", outOfOrder)
 			}
 			return r, err
@@ -145,13 +148,14 @@ func options(root string) target.Options {
 
 // results are those of one run of the benchmark. A side that was not measured has a rate of 0.
 type results struct {
-	slow, slowJava, instant, instantRelease float64
-	finished, finishedRelease               int // beside a poisoned key
+	slow, slowJava            float64
+	instant, instantRelease   result
+	finished, finishedRelease int // beside a poisoned key
 }
 
-// measureInstant lets the clusters take turns, and returns the median rate of each.
-func (c *client) measureInstant(clusters ...*target.Cluster) (medians []float64, err error) {
-	rates := make([][]float64, len(clusters))
+// measureInstant lets the clusters take turns, and returns the round with the median rate of each.
+func (c *client) measureInstant(clusters ...*target.Cluster) (medians []result, err error) {
+	rates := make([][]result, len(clusters))
 	for round := range rounds + 1 {
 		for i, cluster := range clusters {
 			r, err := c.run(cluster, load{perKey: perKey})
@@ -159,13 +163,13 @@ func (c *client) measureInstant(clusters ...*target.Cluster) (medians []float64,
 				return nil, err
 			}
 			if round > 0 {
-				rates[i] = append(rates[i], r.rate)
+				rates[i] = append(rates[i], r)
 			}
 		}
 	}
 	for _, all := range rates {
-		fmt.Printf("instant listener: %.0f\n", all)
-		slices.Sort(all)
+		fmt.Printf("instant listener: %+.4v\n", all)
+		slices.SortFunc(all, func(a, b result) int { return cmp.Compare(a.rate, b.rate) })
 		medians = append(medians, all[len(all)/2])
 	}
 	return medians, nil
@@ -235,7 +239,10 @@ func (all *results) markdown() string {
 		row(fmt.Sprint(slowListener.Milliseconds(), " ms, messages/s"), all.slow, "Apache RocketMQ", all.slowJava, slowGoal)
 	earlier := ""
 	if release != "" {
-		text += row("Instant, messages/s", all.instant, "`"+release+"`", all.instantRelease, instantGoal)
+		text += row("Instant, messages/s", all.instant.rate, "`"+release+"`", all.instantRelease.rate, instantGoal)
+		ours, theirs := all.instant, all.instantRelease
+		text += fmt.Sprintf("| Instant, CPU µs per message of client + server | %.0f + %.0f | `%s`: %.0f + %.0f | %.2f |\n", ours.clientMicros, ours.serverMicros,
+			release, theirs.clientMicros, theirs.serverMicros, (ours.clientMicros+ours.serverMicros)/(theirs.clientMicros+theirs.serverMicros))
 		earlier = fmt.Sprintf("`%s`: %d", release, all.finishedRelease)
 	}
 	return text + fmt.Sprintf("| Fails for one key: other keys that finish, of %d | %d | %s | |\n", keys-1, all.finished, earlier)
