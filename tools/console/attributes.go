@@ -44,6 +44,7 @@ var attributeDescriptions = map[string]i18n.Phrase{
 	attribute.ConsumeFrom:               i18n.T("The start in queues without an offset: earliest, latest, or a time such as 2026-01-31T08:00:00+08:00."),
 	attribute.ConsumeTopics:             i18n.T("The group's topics, separated by semicolons. It has a lag in them before its consumers start."),
 	attribute.SubscriptionHold:          i18n.T("false skips a message that only another member of the group subscribes to."),
+	attribute.OrderBy:                   i18n.T("key, or queue to keep the order of all message groups in a queue of an ordered group."),
 	"priority.factor":                   i18n.T("The percentage of pops that follow the priorities of a PRIORITY topic."),
 	"lite.bind.topic":                   i18n.T("The parent topic whose lite topics the group consumes."),
 	"lite.sub.model":                    i18n.T("Shared, or Exclusive for one subscriber per lite topic."),
