@@ -94,13 +94,6 @@ func (o *Orders) changed(b *batch) {
 
 func (o *Orders) nowMs() int64 { return o.Clock.Now().UnixMilli() }
 
-// Blocked reports whether a pop must wait for the outstanding messages of a queue. A retry of the pop that delivered
-// them is not blocked. A pop must check again after parking, because the queue may have been unblocked meanwhile.
-func (o *Orders) Blocked(q Queue, attemptID string) bool {
-	_, blocked := o.position(q, -1, attemptID)
-	return blocked
-}
-
 // Repeated reports whether attemptID is that of the last pop of the queue, or of one of its keys.
 func (o *Orders) Repeated(q Queue, attemptID string) bool {
 	o.mu.Lock()

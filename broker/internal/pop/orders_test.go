@@ -26,6 +26,11 @@ func loadOrders(t require.TestingT, fsys vfs.FS, clock clockwork.Clock) *Orders 
 	return o
 }
 
+func (o *Orders) Blocked(q Queue, attemptID string) bool {
+	_, blocked := o.position(q, 0, attemptID)
+	return blocked
+}
+
 // Two groups pop a queue in order, acknowledge, change invisible times and retry, while messages arrive, time passes
 // and the Broker restarts. Invariants: a group gets nothing while it has an invisible message, except on a retried
 // request; a pop returns what Java's would, so no message is skipped and the final deliveries are in order.

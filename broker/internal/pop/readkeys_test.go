@@ -124,7 +124,9 @@ func (f *keysFixture) ackAll(all ...got) {
 }
 
 func (f *keysFixture) hideFor(m got, d time.Duration) {
-	h := &protocol.ChangeInvisibleHeader{ConsumerGroup: "G", Topic: m.topic, Offset: m.receipt.Offset, ExtraInfo: m.receipt.String(), InvisibleMs: d.Milliseconds()}
+	h := &protocol.ChangeInvisibleHeader{
+		ConsumerGroup: "G", Topic: m.topic, Offset: m.receipt.Offset, ExtraInfo: m.receipt.String(), InvisibleMs: d.Milliseconds(),
+	}
 	resp := f.request(protocol.NewRequest(protocol.ChangeMessageInvisibleTime, h))
 	require.Equal(f.must, protocol.Success, resp.Code, resp.Remark)
 }

@@ -41,6 +41,7 @@ func (r *ackRate) at(nowMs int64) float64 {
 func (r *ackRate) add(nowMs int64) { r.count, r.atMs = r.at(nowMs)+1, nowMs }
 
 // position returns the offset at which a pop reads next in a queue whose committed offset is given, and whether it must wait for acks.
+// A retry of the pop that delivered the messages is not blocked. A pop must check again after parking.
 func (o *Orders) position(q Queue, committed int64, attemptID string) (offset int64, blocked bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

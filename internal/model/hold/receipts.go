@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+// receipts.go: the revive queue ids that mark the receipts of ordered pops.
+
 package hold
 
 import "rocketd/protocol"
