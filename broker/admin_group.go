@@ -124,8 +124,13 @@ func (b *Broker) groupConfig(_ context.Context, c *remoting.Call, req *protocol.
 	if err := b.checkRejoined(c.Request().Code); err != nil { // with the defaults, a Proxy would pop an ordered group's messages as unordered
 		return nil, err
 	}
-	topics, _ := c.Request().Field(attribute.GroupTopicsField)
-	cfg, ok := b.clients.FindGroupFor(req.Group, topics)
+	var cfg *protocol.GroupConfig
+	var ok bool
+	if topics, named := c.Request().Field(attribute.GroupTopicsField); named && topics == "" {
+		cfg, ok = b.clients.GroupOrDefault(req.Group) // the consumer's first topic decides whether the group is ordered
+	} else {
+		cfg, ok = b.clients.FindGroupFor(req.Group, topics)
+	}
 	if !ok {
 		return nil, protocol.Errorf(protocol.SubscriptionGroupNotExist, "No group in this broker")
 	}

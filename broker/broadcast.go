@@ -47,6 +47,7 @@ func (b *Broker) newPositions(clientsFile *jsontable.File) *offsetreset.Tracker 
 			return b.offsets.Save()
 		},
 		OnScaleOut: b.subscriptions.ScaledOut, OnUnknownGroups: b.subscriptions.ForgetScaleOut,
+		AdoptGroups:  func(ordered map[string]bool) error { return b.clients.AdoptGroups(ordered) },
 		StartLog:     startLog{controlLog{b}},
 		AwaitOffsets: func() error { return b.replication.AwaitOffsets(context.Background()) },
 		IsMaster:     func() bool { return b.replication.AcceptsWrites() },

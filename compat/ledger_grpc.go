@@ -114,7 +114,8 @@ var grpcLedger = []Entry{
 	{"order-retries", "pop", Deliberate, "An ordered pop also reads the group's POP retry topic, in order. Apache RocketMQ does not read it.",
 		"Redriven dead letters, and the retries from before a group became ordered, would never be delivered.", nil},
 	{"order-new-groups", "pop", Deliberate,
-		"A consumer group that is created automatically for a FIFO topic has consumeMessageOrderly=true. In Apache RocketMQ it is unordered.",
+		"A consumer group that is created automatically for a FIFO topic has consumeMessageOrderly=true. In Apache RocketMQ it is unordered. " +
+			"When a topic is added to a Broker, its ordered groups, and all groups of a FIFO topic, are created there with the setting that they have elsewhere.",
 		"Its gRPC consumers would get the messages of a message group out of order, without an error.", nil},
 	{"pop-ordered-acks", "pop", Deliberate,
 		"In an ordered group, an acknowledgement for a queue with no recorded pop (after an offset reset or a crash) has no effect. " +

@@ -19,6 +19,7 @@ import (
 	"rocketd/internal/model/attribute"
 	"rocketd/internal/model/rpc"
 	"rocketd/protocol"
+	"rocketd/proxy/internal/backend"
 )
 
 const (
@@ -118,7 +119,7 @@ func (c *client) survey(ctx context.Context, sub groupTopic) (onAny bool) {
 	}
 	declared, failed := make([]bool, len(masters)), make([]bool, len(masters))
 	forEach(len(masters), func(i int) {
-		config, err := s.Brokers.Group(ctx, sub.group, masters[i])
+		config, err := s.Brokers.Group(backend.WithGroupTopics(ctx, sub.topic), sub.group, masters[i])
 		declared[i], failed[i] = err == nil && attribute.Broadcasts(config.Attributes), err != nil
 	})
 	now, incomplete := s.Clock.Now(), slices.Contains(failed, true)

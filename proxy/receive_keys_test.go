@@ -33,10 +33,14 @@ func mustHandle(t *testing.T, srv *rmqtest.Server, req *protocol.Command) {
 func makeFIFOTopic(t *testing.T, srv *rmqtest.Server, name string, queues int32) {
 	t.Helper()
 	srv.CreateTopic(name, int(queues))
-	mustHandle(t, srv, protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
+	mustHandle(t, srv, fifoTopicRequest(name, queues))
+}
+
+func fifoTopicRequest(name string, queues int32) *protocol.Command {
+	return protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
 		Topic: name, DefaultTopic: message.DefaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: protocol.PermRead | protocol.PermWrite,
 		TopicFilterType: protocol.SingleTag, Attributes: "+message.type=FIFO",
-	}))
+	})
 }
 
 // The client processes a response serially, and retries the poisoned message for hours.
@@ -90,7 +94,7 @@ func TestANewGroupOfAFIFOTopicIsOrdered(t *testing.T) {
 				srv.CreateTopic("plain", 2)
 				endpoint := serve(t, srv)
 				for topic, ordered := range map[string]bool{"orders": true, "plain": false} {
-					require.Equal(t, ordered, dial(t, endpoint, topic).isToldFIFO(topic, topic+"-settings"))
+					require.Equal(t, ordered, dial(t, endpoint, topic).subscribe(v2.ClientType_PUSH_CONSUMER, topic+"-settings", topic))
 					dial(t, endpoint, topic+"-simple").take(topic, topic+"-receive")
 					r := dial(t, endpoint, topic+"-push")
 					resp, err := r.QueryAssignment(r.ctx(), &v2.QueryAssignmentRequest{Topic: resource(topic), Group: resource(topic + "-assignment")})
@@ -104,26 +108,10 @@ func TestANewGroupOfAFIFOTopicIsOrdered(t *testing.T) {
 					}
 				}
 				makeGroup(t, srv, "unordered", func(*protocol.GroupConfig) {})
-				require.False(t, dial(t, endpoint, "unordered").isToldFIFO("orders", "unordered"), "an existing group keeps its setting")
+				require.False(t, dial(t, endpoint, "unordered").subscribe(v2.ClientType_PUSH_CONSUMER, "unordered", "orders"), "an existing group keeps its setting")
 			})
 		})
 	}
-}
-
-// isToldFIFO sends the settings of a push consumer, and reports whether it must consume in order.
-func (r *rawClient) isToldFIFO(topic, group string) bool {
-	r.t.Helper()
-	stream, err := r.Telemetry(r.ctx())
-	require.NoError(r.t, err)
-	require.NoError(r.t, stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: &v2.Settings{
-		ClientType: new(v2.ClientType_PUSH_CONSUMER), PubSub: &v2.Settings_Subscription{Subscription: &v2.Subscription{
-			Group: resource(group), Subscriptions: []*v2.SubscriptionEntry{{Topic: resource(topic), Expression: &v2.FilterExpression{Expression: "*"}}},
-		}},
-	}}}))
-	resp, err := stream.Recv()
-	require.NoError(r.t, err)
-	require.NotNil(r.t, resp.GetSettings(), resp.GetStatus())
-	return resp.GetSettings().GetSubscription().GetFifo()
 }
 
 // A retry from before the group was ordered is delivered, counts its attempts, and becomes a dead letter.

@@ -153,6 +153,9 @@ func topicsOf(settings *v2.Settings) (topics []string) {
 // sendHeartbeat sends a heartbeat to all Brokers that have the topics. It returns as soon as one accepts it, so an
 // unreachable Broker does not block the client.
 func (s *Server) sendHeartbeat(ctx context.Context, c *client, topics []string, beat []byte) error {
+	if len(topics) == 0 && s.lacksGroupOf(beat) {
+		return nil
+	}
 	beat, err := s.withoutForeignTopics(ctx, c, topics, beat)
 	if err == nil {
 		beat, err = c.withMessageModel(beat)
@@ -204,7 +207,8 @@ func (s *Server) effectiveSettings(ctx context.Context, c *client, requested *v2
 	}
 	sub := settings.GetSubscription()
 	topics := topicsOf(requested)
-	group, err := s.Brokers.Group(backend.WithGroupTopics(ctx, topics...), sub.GetGroup().GetName(), s.Brokers.Homes(ctx, topics)...)
+	ctx = backend.WithGroupTopics(ctx, topics...)
+	group, err := s.Brokers.Group(ctx, sub.GetGroup().GetName(), s.groupHomes(ctx, topics)...)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/rs/zerolog"
 
+	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -68,7 +69,17 @@ func (s *Admin) TopicConsumers(_ context.Context, c *remoting.Call, h *protocol.
 	groups := slices.Concat(s.Consumers.SubscribersOf(h.Topic), s.Offsets.GroupsOf(h.Topic))
 	groups = slices.DeleteFunc(groups, func(name string) bool { return strings.HasSuffix(name, s.BroadcastSuffix) })
 	slices.Sort(groups)
-	return nil, c.SetJSONBody(protocol.GroupList{GroupList: orEmpty(slices.Compact(groups))})
+	groups = orEmpty(slices.Compact(groups))
+	if _, scaleOut := c.Request().Field(diagnostics.ScaleOutField); !scaleOut {
+		return nil, c.SetJSONBody(protocol.GroupList{GroupList: groups})
+	}
+	result := TopicGroups{GroupList: groups, Ordered: map[string]bool{}}
+	for _, name := range groups {
+		if cfg, ok := s.Groups.Get(name); ok {
+			result.Ordered[name] = cfg.ConsumeMessageOrderly
+		}
+	}
+	return nil, c.SetJSONBody(result)
 }
 
 // ConsumedTopics lists the topics in which a group has offsets.

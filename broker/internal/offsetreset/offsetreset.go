@@ -81,6 +81,8 @@ type Deps struct {
 
 	// OnScaleOut is called for each group that reads a new topic on another Broker. It may be nil.
 	OnScaleOut func(group, topic string)
+	// AdoptGroups auto-creates groups of other Brokers, with their consumeMessageOrderly. It may be nil.
+	AdoptGroups func(ordered map[string]bool) error
 	// OnUnknownGroups is called for each new topic whose query has failed. It may be nil.
 	OnUnknownGroups func(topic string)
 	// IsRecent reports whether a new group still gets a queue whose first message is at a commit log offset.

@@ -16,6 +16,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"rocketd/internal/base/run"
+	"rocketd/internal/model/attribute"
 	"rocketd/protocol"
 )
 
@@ -39,7 +40,7 @@ var errTooManyStarts = errors.New("too many queues or start offsets")
 type ScaleOut struct {
 	tracker *Tracker
 	queries []groupQuery
-	queues  []int32 // the readQueueNums of each query's topic
+	topics  []*protocol.TopicConfig // that of each query
 }
 
 // QueryScaleOut queries other Brokers for those of the topics that get their first read queues here. It changes nothing.
@@ -47,7 +48,7 @@ func (t *Tracker) QueryScaleOut(ctx context.Context, topics []*protocol.TopicCon
 	s := ScaleOut{tracker: t}
 	for _, topic := range topics {
 		if topic.ReadQueueNums > 0 && t.readQueues(topic.TopicName) <= 0 {
-			s.queries, s.queues = append(s.queries, groupQuery{Topic: topic.TopicName}), append(s.queues, topic.ReadQueueNums)
+			s.queries, s.topics = append(s.queries, groupQuery{Topic: topic.TopicName}), append(s.topics, topic)
 		}
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, t.deps.Clock, scaleOutTimeout)
@@ -63,14 +64,17 @@ func (t *Tracker) readQueues(name string) int32 {
 	return 0
 }
 
-// Save persists the start offsets, and marks the topics whose query must be repeated. Call it before the topics are created:
-// a request that is repeated after a crash or an error does nothing for topics that exist.
+// Save persists the start offsets, and marks the topics whose query must be repeated. Call it when the topics have their final
+// attributes, but before they are created: a request that is repeated after a crash or an error does nothing for topics that exist.
 func (s ScaleOut) Save() (warning string, err error) {
 	t, changed := s.tracker, false
+	if err := t.adoptGroups(s.queries, s.topics); err != nil {
+		return "", err
+	}
 	var retrying, skipping failedTopics
 	for i, q := range s.queries {
 		changed = changed || len(q.Groups) > 0 || q.Failed != nil
-		skipping.add(q.Topic, t.beginGroups(q, s.queues[i]))
+		skipping.add(q.Topic, t.beginGroups(q, s.topics[i].ReadQueueNums))
 		if q.Failed != nil {
 			retrying.add(q.Topic, q.Failed)
 			t.deps.Offsets.MarkUnknownGroups(q.Topic, q.Pending)
@@ -86,6 +90,26 @@ func (s ScaleOut) Save() (warning string, err error) {
 		return warning, nil
 	}
 	return warning, t.deps.SaveOffsets()
+}
+
+// adoptGroups creates the groups that a consumer's first request would create with another consumeMessageOrderly than they have on the
+// other Brokers. That request makes only the group of a FIFO topic ordered, and may name another topic of the group.
+func (t *Tracker) adoptGroups(queries []groupQuery, topics []*protocol.TopicConfig) error {
+	groups := map[string]bool{}
+	for i, q := range queries {
+		for group, ordered := range q.Ordered {
+			if ordered || attribute.IsFIFO(topics[i].Attributes) {
+				groups[group] = groups[group] || ordered
+			}
+		}
+	}
+	if len(groups) == 0 || t.deps.AdoptGroups == nil {
+		return nil
+	}
+	if err := t.deps.AdoptGroups(groups); err != nil {
+		return fmt.Errorf("create the consumer groups of the other Brokers: %w", err)
+	}
+	return nil
 }
 
 // beginGroups sets the start offsets of a query's groups. It returns why some are missing although no retry would help.
@@ -118,12 +142,18 @@ func (t *Tracker) RunScaleOutRetries(ctx context.Context) error {
 func (t *Tracker) retryScaleOut(ctx context.Context, since map[string]time.Time) (stillFailing map[string]time.Time) {
 	offsets, now := t.deps.Offsets, t.deps.Clock.Now()
 	var queries []groupQuery
-	for _, topic := range offsets.TopicsWithUnknownGroups() {
-		if pending, marked := offsets.UnknownGroups(topic); marked && t.readQueues(topic) > 0 {
-			queries = append(queries, groupQuery{Topic: topic, Pending: pending})
+	var topics []*protocol.TopicConfig
+	for _, name := range offsets.TopicsWithUnknownGroups() {
+		topic, exists := t.deps.Topics.Get(name)
+		if pending, marked := offsets.UnknownGroups(name); marked && exists && topic.ReadQueueNums > 0 {
+			queries, topics = append(queries, groupQuery{Topic: name, Pending: pending}), append(topics, topic)
 		}
 	}
 	t.queryGroups(ctx, queries, scaleOutRetryTimeout)
+	if err := t.adoptGroups(queries, topics); err != nil {
+		t.deps.Log.Warn().Err(err).Msg("failed to create the consumer groups of a new topic; this Broker retries")
+		return since
+	}
 	var skipping failedTopics
 	found := false
 	for _, q := range queries {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"rocketd/broker/internal/clients"
 	"rocketd/compat/fastjson"
 	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/rpc"
@@ -33,9 +34,10 @@ type groupQuery struct {
 	// Pending has the names of the Brokers that have not responded yet. If a query starts with none, it takes those in the route.
 	Pending []string
 
-	Groups []string
-	Failed error // why the query must be repeated
-	Denied error // a Broker does not permit the query, so repeating it is useless
+	Groups  []string
+	Ordered map[string]bool // see clients.TopicGroups; a group is ordered if it is on any Broker
+	Failed  error           // why the query must be repeated
+	Denied  error           // a Broker does not permit the query, so repeating it is useless
 }
 
 // queryGroups runs the queries. timeout limits each request. A server that fails to respond gets no further requests, so
@@ -74,17 +76,21 @@ func (r *groupRound) query(ctx context.Context, q *groupQuery) {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(masters))
 	}
-	q.Pending = nil
+	q.Pending, q.Ordered = nil, map[string]bool{}
 	req := protocol.NewRequest(protocol.QueryTopicConsumeByWho, &protocol.TopicConsumersHeader{Topic: q.Topic})
+	req.SetField(diagnostics.ScaleOutField, ",")
 	for _, name := range names {
 		if masters[name] == "" {
 			q.Pending, q.Failed = append(q.Pending, name), fmt.Errorf("%s has no master in the topic's route", name)
 			continue
 		}
-		var list protocol.GroupList
+		var list clients.TopicGroups
 		switch err := r.call(ctx, masters[name], req, &list); {
 		case err == nil:
 			q.Groups = append(q.Groups, list.GroupList...)
+			for group, ordered := range list.Ordered {
+				q.Ordered[group] = q.Ordered[group] || ordered
+			}
 		case rpc.Rejected(err, protocol.NoPermission):
 			q.Denied = fmt.Errorf("%s: %w", name, err)
 		default:

@@ -5,16 +5,23 @@
 
 package backend
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 type groupTopicsKey struct{}
 
-// WithGroupTopics returns the context for a call of Group by a consumer of these topics.
+// WithGroupTopics returns the context for a call of Group by a consumer of these topics, and of those that ctx has. For a consumer
+// without any, Group does not create the group.
 func WithGroupTopics(ctx context.Context, topics ...string) context.Context {
+	if known, _ := groupTopics(ctx); len(known) > 0 {
+		topics = slices.Concat(known, topics)
+	}
 	return context.WithValue(ctx, groupTopicsKey{}, topics)
 }
 
-func groupTopics(ctx context.Context) []string {
-	topics, _ := ctx.Value(groupTopicsKey{}).([]string)
-	return topics
+func groupTopics(ctx context.Context) (topics []string, named bool) {
+	topics, named = ctx.Value(groupTopicsKey{}).([]string)
+	return topics, named
 }

@@ -147,7 +147,8 @@ func (l *Local) Group(ctx context.Context, name string, brokers ...string) (*pro
 		return l.remote.Group(ctx, name) // this slave's master is down, but the client may consume from others
 	}
 	group := protocol.NewGroupConfig(name) // as the Broker will create it
-	group.ConsumeMessageOrderly = attribute.NeedsOrder(groupTopics(ctx), l.broker.Topic)
+	topics, _ := groupTopics(ctx)
+	group.ConsumeMessageOrderly = attribute.NeedsOrder(topics, l.broker.Topic)
 	return group, nil
 }
 

@@ -227,7 +227,12 @@ func (cl *Cluster) Homes(ctx context.Context, topics []string) []string {
 // Group returns a consumer group's configuration from the first of brokers (default: all) that has it. It returns the
 // default configuration only if all of them respond that the group does not exist.
 func (cl *Cluster) Group(ctx context.Context, name string, brokers ...string) (*protocol.GroupConfig, error) {
-	return cl.groups.get(ctx, name+" "+strings.Join(brokers, " "), func(ctx context.Context) (*protocol.GroupConfig, error) {
+	key := name + " " + strings.Join(brokers, " ")
+	topics, named := groupTopics(ctx)
+	if named && len(topics) == 0 {
+		key = " " + key // the result may be that of a group which is not yet created
+	}
+	return cl.groups.get(ctx, key, func(ctx context.Context) (*protocol.GroupConfig, error) {
 		known, failed := cl.Brokers(ctx)
 		if failed != nil {
 			return nil, failed
@@ -237,7 +242,7 @@ func (cl *Cluster) Group(ctx context.Context, name string, brokers ...string) (*
 		}
 		for _, broker := range brokers {
 			req := protocol.NewRequest(protocol.GetSubscriptionGroupConfig, &protocol.GetGroupConfigHeader{Group: name})
-			if topics := groupTopics(ctx); topics != nil {
+			if named {
 				req.SetField(attribute.GroupTopicsField, strings.Join(topics, ","))
 			}
 			group, err := queryMaster[protocol.GroupConfig](ctx, cl, broker, known[broker], req)
