@@ -20,6 +20,7 @@ import (
 	"rocketd/broker/internal/lite"
 	"rocketd/broker/internal/longpoll"
 	"rocketd/broker/internal/offsetreset"
+	"rocketd/broker/internal/pop"
 	"rocketd/protocol"
 	"rocketd/remoting"
 	"rocketd/store"
@@ -42,6 +43,7 @@ type offsetAdmin struct {
 	offsets    *metadata.Offsets
 	positions  *offsetreset.Tracker
 	lite       *lite.Service
+	pops       *pop.Service
 	broadcasts *broadcast.Service
 	parked     *longpoll.Table
 	consumers  *clients.Consumers
@@ -53,7 +55,7 @@ func (b *Broker) newOffsetAdmin() *offsetAdmin {
 		config: b.Config, store: b.Store, topics: b.topics, groups: b.groups, log: b.log,
 		acceptsWrites: b.replication.AcceptsWrites, unsubscribed: b.monitor.Unsubscribed, commit: b.commitForAdmin,
 		offsets: b.offsets, positions: b.positions, lite: b.lite, parked: b.parked, consumers: b.clients.Consumers, accounting: b.accounting,
-		broadcasts: b.pops.broadcasts,
+		pops: b.pops.Service, broadcasts: b.pops.broadcasts,
 	}
 }
 

@@ -51,7 +51,7 @@ func (b *Broker) newMonitor(cfg *Config) *monitor.Monitor {
 		Addr: b.AdvertisedAddr, IsSystemTopic: b.isSystemTopic, OriginalTopic: pop.OriginalTopic,
 		PendingPuts: b.replication.Pending.Len, ParkedRequests: b.parked.Len, CheckReady: b.CheckReady,
 		ServesConsumers: func() bool { return b.replication.ActsAsMaster() && b.replication.CheckReadable() == nil },
-		WindowBacklog:   func(q pop.Queue) (end, messages int64) { return b.pops.Orders().WindowBacklog(q) },
+		WindowBacklog:   func(q pop.Queue) (end, messages int64) { return b.pops.WindowBacklog(q) },
 		LocalMinOffset:  func(topic string, queueID int32) int64 { return b.archive.LocalFirst(topic, queueID) },
 		Popped:          func(q pop.Queue) monitor.Popped { return monitor.Popped(b.pops.Outstanding(q)) },
 		Latency:         func(match func(request, response int32) bool) remoting.Latency { return b.mux.Latency(match) },

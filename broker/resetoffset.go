@@ -17,6 +17,7 @@ import (
 
 	"rocketd/broker/internal/clients"
 	"rocketd/broker/internal/longpoll"
+	"rocketd/broker/internal/pop"
 	"rocketd/compat/fastjson"
 	"rocketd/protocol"
 	"rocketd/remoting"
@@ -84,6 +85,7 @@ func (a *offsetAdmin) resetBack(c *remoting.Call, h *protocol.ResetOffsetHeader,
 	}
 	a.positions.ResetBack(h.Group, h.Topic, offsets)
 	for queueID, offset := range offsets {
+		a.pops.ResetBack(pop.Queue{Topic: h.Topic, Group: h.Group, QueueID: queueID}, offset)
 		if at, ok := committed[queueID]; ok && at >= 0 && !a.positions.IsBroadcasting(h.Group) {
 			offsets[queueID] = min(offset, at)
 		}

@@ -42,7 +42,8 @@ func requireOrdered(t *testing.T, srv *rmqtest.Server, name string, ordered bool
 func TestANewGroupIsOrderedOnEachBrokerOfItsFIFOTopic(t *testing.T) {
 	withTwoMasters(t, func(t *testing.T, a, b *rmqtest.Server, r *rawClient) {
 		makeFIFOTopic(t, a, "fifo", 2)
-		makeFIFOTopic(t, b, "fifo", 2)
+		mustHandle(t, b, topicRequest("fifo", 2, fifoType))
+		time.Sleep(time.Second)
 		require.True(t, r.subscribe(v2.ClientType_PUSH_CONSUMER, "billing", "orders", "fifo"))
 		time.Sleep(time.Second)
 		requireOrdered(t, a, "billing", true)
@@ -53,7 +54,8 @@ func TestANewGroupIsOrderedOnEachBrokerOfItsFIFOTopic(t *testing.T) {
 func TestAPushConsumerIsOrderedIfOnlyALaterBrokerHasItsFIFOTopic(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		a, b := startTwoMasters(t)
-		makeFIFOTopic(t, b, "fifo", 2)
+		mustHandle(t, b, topicRequest("fifo", 2, fifoType))
+		time.Sleep(time.Second)
 		require.True(t, dial(t, serveCluster(t, a), "c").subscribe(v2.ClientType_PUSH_CONSUMER, "billing", "orders", "fifo"))
 	})
 }
@@ -83,9 +85,9 @@ func TestAGroupKeepsItsOrderOnAnAddedReplicaGroup(t *testing.T) {
 		for _, group := range []string{"ordered", "unordered"} {
 			dial(t, endpoint, group).subscribe(v2.ClientType_PUSH_CONSUMER, group, "plain", "fifo")
 		}
-		b.CreateTopic("plain", 2)
+		mustHandle(t, b, topicRequest("plain", 2, ""))
 		requireOrdered(t, b, "ordered", true)
-		mustHandle(t, b, fifoTopicRequest("fifo", 2))
+		mustHandle(t, b, topicRequest("fifo", 2, fifoType))
 		requireOrdered(t, b, "unordered", false)
 	})
 }

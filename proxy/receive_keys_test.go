@@ -33,13 +33,15 @@ func mustHandle(t *testing.T, srv *rmqtest.Server, req *protocol.Command) {
 func makeFIFOTopic(t *testing.T, srv *rmqtest.Server, name string, queues int32) {
 	t.Helper()
 	srv.CreateTopic(name, int(queues))
-	mustHandle(t, srv, fifoTopicRequest(name, queues))
+	mustHandle(t, srv, topicRequest(name, queues, fifoType))
 }
 
-func fifoTopicRequest(name string, queues int32) *protocol.Command {
+const fifoType = "+message.type=FIFO"
+
+func topicRequest(name string, queues int32, attributes string) *protocol.Command {
 	return protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
 		Topic: name, DefaultTopic: message.DefaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: protocol.PermRead | protocol.PermWrite,
-		TopicFilterType: protocol.SingleTag, Attributes: "+message.type=FIFO",
+		TopicFilterType: protocol.SingleTag, Attributes: attributes,
 	})
 }
 
@@ -142,5 +144,36 @@ func TestAnOrderedGroupFinishesItsRetries(t *testing.T) {
 		require.Empty(t, r.take("orders", "billing"))
 		require.Len(t, srv.Messages("%DLQ%billing"), 1)
 		require.Empty(t, r.take("orders", "billing"))
+	})
+}
+
+func TestAResetWithoutForceReplaysWhatOtherKeysHaveFinished(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		makeFIFOTopic(t, srv, "orders", 2)
+		makeOrderedGroup(t, srv, "billing")
+		r := dial(t, serveLocal(t, srv), "consumer")
+		r.sendOrdered("orders", "stuck", "first")
+		require.Len(t, r.take("orders", "billing"), 1)
+		time.Sleep(time.Second)
+		from := testparts.Of(srv).Clock.Now().UnixMilli()
+		const keys = 8 // some share the queue of the stuck one
+		for i := range keys {
+			r.sendOrdered("orders", fmt.Sprint("key", i), "later")
+		}
+		consume := func() (later int) {
+			for got := r.take("orders", "billing"); len(got) > 0; got = r.take("orders", "billing") {
+				for _, m := range got {
+					if string(m.Body) == "later" {
+						r.acknowledge("orders", "billing", m)
+						later++
+					}
+				}
+			}
+			return later
+		}
+		require.Equal(t, keys, consume())
+		mustHandle(t, srv, protocol.NewRequest(protocol.InvokeBrokerToResetOffset, &protocol.ResetOffsetHeader{Topic: "orders", Group: "billing", TimestampMs: from}))
+		require.Equal(t, keys, consume())
 	})
 }

@@ -118,9 +118,21 @@ func (s *Service) changeOrderedInvisibleTime(h *protocol.ChangeInvisibleHeader, 
 	}
 	applied = change(q, h.Offset, r.PopTimeMs, visibleMs) == nil
 	if applied {
+		s.catchUpWithWindow(q)
 		s.wakeIfFree(q)
 	}
 	return &protocol.ChangeInvisibleResult{PopTimeMs: r.PopTimeMs, InvisibleMs: visibleMs - r.PopTimeMs, ReviveQueue: r.ReviveQueue}, applied
+}
+
+// catchUpWithWindow commits the start of a window that a crash has left ahead of the offset, as an ack does. Otherwise the renewals of
+// one slow key would block the whole queue.
+func (s *Service) catchUpWithWindow(q Queue) {
+	s.queues.Await(q)
+	defer s.queues.Leave(q)
+	committed, _ := s.Offsets.Query(q.Group, q.Topic, q.QueueID)
+	if e := s.orders.extent(q); e.size > 0 && e.start > committed && !s.Offsets.Outdated(q.Group, q.Topic, q.QueueID, e.start) {
+		s.Offsets.Commit(q.Group, q.Topic, q.QueueID, e.start)
+	}
 }
 
 func (s *Service) wakeIfFree(q Queue) {

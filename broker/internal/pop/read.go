@@ -529,6 +529,7 @@ func (t *request) offset(q Queue) int64 {
 		if _, reset := s.Offsets.TakeReset(q.Group, q.Topic, q.QueueID, offset); reset {
 			s.orders.Forget(q)
 			s.forgetPops(func(had Queue) bool { return had == q })
+			offset, ok = s.Offsets.Query(q.Group, q.Topic, q.QueueID) // the reset may have followed the first query
 		}
 	}
 	if ok && offset >= 0 {

@@ -231,7 +231,7 @@ type Outstanding struct {
 
 // Outstanding returns what a group has popped from a queue and not acknowledged.
 func (s *Service) Outstanding(q Queue) Outstanding {
-	return Outstanding{int64(s.inflight.Count(q)), s.inflight.Oldest(q), s.orders.HeldEnd(q), s.orders.Finished(q)}
+	return Outstanding{int64(s.inflight.Count(q)), s.inflight.Oldest(q), s.orders.HeldEnd(q), s.currentWindow(q).finished()}
 }
 
 // RedeliveryMs returns when a popped message is delivered again, or 0 if it is not in flight in an unordered pop.

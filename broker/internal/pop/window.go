@@ -239,16 +239,6 @@ func (o *Orders) dropIfEmpty(w *window) (start int64) {
 	return w.start()
 }
 
-// Finished returns how many messages behind a queue's first unacknowledged one are acknowledged or filtered.
-func (o *Orders) Finished(q Queue) int64 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if w := o.windows[q]; w != nil {
-		return w.next - w.start() - int64(w.size)
-	}
-	return 0
-}
-
 // describe returns the counts of a window, and the offsets of the messages that have its two names, or -1.
 func (o *Orders) describe(q Queue) (d diagnostics.KeyWindow, first, blocking int64) {
 	o.mu.Lock()
