@@ -275,6 +275,11 @@ func TestARedriveFindsTheRetryTopicThatTheGroupReads(t *testing.T) {
 		f.pop("G", "T", "")
 		time.Sleep(time.Minute)
 	}
+	poppedWithoutFailure := func(f *deadFixture) {
+		f.b.offsets.Commit("G", "T", 0, 1)
+		f.must(protocol.SendMessage, sendFields("T", "queueId=0"), "b")
+		require.Equal(f.t, []string{"b"}, f.pop("G", "T", "invisibleTime=3600000"))
+	}
 	grpcPush := heartbeat(protocol.ConsumePassively, protocol.Clustering, "T")
 	restart := (*deadFixture).restart
 	type steps []func(*deadFixture)
@@ -289,6 +294,7 @@ func TestARedriveFindsTheRetryTopicThatTheGroupReads(t *testing.T) {
 		"gRPC, offline":      {steps{popped, restart}, "%RETRY%G_T"},
 		"ordered, offline":   {steps{group(`"consumeMessageOrderly":true`)}, "%RETRY%G_T"},
 		"both, offline":      {steps{pulled, popped, restart}, "unknown-consumer"},
+		"moved, offline":     {steps{pulled, poppedWithoutFailure, restart}, "unknown-consumer"},
 		"simple after push":  {steps{pulled, heartbeat(protocol.ConsumeActively, protocol.Clustering, "T")}, "unknown-consumer"},
 		"broadcast":          {steps{heartbeat(protocol.ConsumePassively, protocol.Broadcasting, "T")}, "no-retries"},
 		"gRPC broadcast":     {steps{group(`"attributes":{"+consume.mode":"broadcast"}`)}, "no-retries"},

@@ -6,7 +6,7 @@
 // Outcomes: Success; SubscriptionGroupNotExist, NoPermission; SystemError if there is no message at the offset or it
 // cannot be stored.
 // Deviations: the response waits for the fsync even with ASYNC_FLUSH, because the consumer commits the original's offset as
-// soon as it has the response. LEDGER.md, sync-sendback, sendback-lost, sendback-go, retry-long-group.
+// soon as it has the response. LEDGER.md, sync-sendback, sendback-lost, sendback-go, retry-long-group, dead-letter-topic.
 
 package broker
 
@@ -17,8 +17,10 @@ import (
 	"strings"
 
 	"rocketd/broker/internal/groupcommit"
+	"rocketd/broker/internal/pop"
 	"rocketd/broker/internal/replication"
 	"rocketd/broker/internal/stats"
+	"rocketd/internal/model/deadletter"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -146,6 +148,10 @@ func (b *Broker) retryOrDLQMessage(m *message.Message, retry *protocol.TopicConf
 		b.stats.Dead(h.OriginTopic, h.Group)
 		back.Topic, back.QueueID = dlq.TopicName, 0
 		back.SetProperty(message.PropDelay, "0")
+		// A message that was another group's retry or dead letter names that group's topic, whose retries this group does not pop.
+		if m.Topic != retry.TopicName && deadletter.OriginTopic(back, h.Group) != pop.OriginalTopic(m.Topic, h.Group) {
+			back.SetProperty(message.PropRetryTopic, m.Topic)
+		}
 		return back, nil
 	}
 	if message.MayShareRetryTopic(retry.TopicName, h.Group) { // or another group would deliver it too

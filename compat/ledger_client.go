@@ -22,6 +22,10 @@ var clientLedger = []Entry{
 		"If a group's name has more than 120 bytes, a retry from a remoting client for Go, C++ or Java before 5.1.0 fails, as in Apache RocketMQ 4.9. " +
 			"The client then retries the message locally. Apache RocketMQ 5.3 stores the retry.",
 		"These clients cannot decode a message whose topic has more than 127 bytes, and would skip it.", nil},
+	{"dead-letter-topic", "groups", Deliberate,
+		"Unless a dead letter comes from %RETRY%GROUP, a send-back sets its RETRY_TOPIC to the topic from which the group has consumed it. " +
+			"Apache RocketMQ keeps an earlier value, which a forwarded retry or another group's dead letter has.",
+		"A redrive would store the message in a retry topic that the group does not read.", nil},
 	{"start-deliver-time", "send", Deliberate,
 		"Unless enableStartDeliverTime=false, a message with the property __STARTDELIVERTIME and no other delay is scheduled for that time, " +
 			"and gets the property TIMER_DELIVER_MS. A time beyond timerMaxDelaySec is rejected. Apache RocketMQ delivers the message at once.",

@@ -17,7 +17,10 @@ import (
 )
 
 // destination returns the retry topic for a group's dead letters from one topic, or why there is none.
-func (d *Deps) destination(group, origin string, kind deadletter.Consumer) (string, deadletter.Problem) {
+func (d *Deps) destination(group, origin string, kind deadletter.Consumer, previewed deadletter.TopicCount) (string, deadletter.Problem) {
+	if previewed.Problem != "" {
+		return "", previewed.Problem
+	}
 	cfg, ok := d.Groups.Get(group)
 	if !ok {
 		return "", deadletter.NoGroup
@@ -28,6 +31,11 @@ func (d *Deps) destination(group, origin string, kind deadletter.Consumer) (stri
 	}
 	if kind == "" {
 		kind = d.consumerOf(cfg, origin)
+	}
+	if kind == "" && previewed.RetryTopic == message.RetryTopic(group) {
+		kind = deadletter.Remoting
+	} else if kind == "" && previewed.RetryTopic != "" {
+		kind = deadletter.GRPC
 	}
 	retry, maxBytes := message.RetryTopic(group), message.MaxTopicBytes // older remoting clients skip a message with a longer topic
 	if _, exists := d.Topics.Get(origin); kind != deadletter.Remoting && !exists {
@@ -69,7 +77,8 @@ func (d *Deps) consumerOf(cfg *protocol.GroupConfig, origin string) deadletter.C
 			return deadletter.GRPC
 		}
 	}
-	popped := cfg.ConsumeMessageOrderly || committed(message.PopRetryTopic(origin, group)) || committed(message.PopRetryTopicV2(origin, group))
+	popped := cfg.ConsumeMessageOrderly || committed(message.PopRetryTopic(origin, group)) || committed(message.PopRetryTopicV2(origin, group)) ||
+		d.passedPulls(group, origin)
 	switch {
 	case pulled == popped:
 		return ""
@@ -77,6 +86,29 @@ func (d *Deps) consumerOf(cfg *protocol.GroupConfig, origin string) deadletter.C
 		return deadletter.Remoting
 	}
 	return deadletter.GRPC
+}
+
+// passedPulls reports whether a group has consumed messages that it has not pulled, as it does after a move to gRPC.
+func (d *Deps) passedPulls(group, topic string) bool {
+	for id, committed := range d.Offsets.QueryAll(group, topic) {
+		if pulled, ok := d.Offsets.QueryPull(group, topic, id); ok && committed > pulled {
+			return true
+		}
+	}
+	return false
+}
+
+// storedTopic returns the stored name of the topic that a group's dead letter names. An orderly Java consumer that adds its
+// namespace itself (setNamespace) leaves it out of RETRY_TOPIC.
+func (d *Deps) storedTopic(group, named string) string {
+	namespace, _, qualified := strings.Cut(group, "%")
+	if !qualified || named == "" || strings.Contains(named, "%") || len(d.Offsets.QueryAll(group, named)) > 0 {
+		return named
+	}
+	if stored, exists := d.Topics.Get(namespace + "%" + named); exists {
+		return stored.TopicName
+	}
+	return named
 }
 
 // prepareRetryTopic creates a retry topic, and gives the group an offset in it. With CONSUME_FROM_TIMESTAMP, a client would

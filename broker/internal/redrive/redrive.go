@@ -72,6 +72,7 @@ type Service struct {
 
 	mu      sync.Mutex // also held while a change is appended, so that two requests cannot redrive the same dead letter
 	journal journal
+	logMin  int64 // the start of the commit log when journal was created
 }
 
 // New returns a Service that reads the states at its first request.
@@ -91,7 +92,7 @@ func (s *Service) Serve(ctx context.Context, c *remoting.Call, h *protocol.DeadL
 	if err := check(); err != nil {
 		return nil, err
 	}
-	sc := newScan(h.Group, r)
+	sc := newScan(h.Group, r, s.deps.storedTopic)
 	if err := s.find(sc); err != nil {
 		return nil, s.deps.ReadError(err)
 	}
@@ -150,6 +151,10 @@ func decodeRequest(code int32, group string, body []byte) (*deadletter.Request, 
 
 // view requires s.mu, and so does its result.
 func (s *Service) view(group string) (view, error) {
+	// Once the letters of a re-created queue have left the commit log, only the absence of the old records voids the old states.
+	if logMin := s.deps.Store().Marks().Min; logMin != s.logMin {
+		s.journal, s.logMin = journal{}, logMin
+	}
 	s.journal.store = s.deps.Store()
 	if err := s.journal.catchUp(); err != nil {
 		return view{}, err
@@ -186,14 +191,17 @@ func (s *Service) find(sc *scan) error {
 
 // route returns the destinations of the selected dead letters, by their topic. For a redrive it also prepares them.
 func (s *Service) route(ctx context.Context, code int32, sc *scan) (map[string]deadletter.TopicCount, error) {
-	routes := map[string]deadletter.TopicCount{}
+	routes, previewed := map[string]deadletter.TopicCount{}, map[string]deadletter.TopicCount{}
+	for _, t := range sc.Previewed {
+		previewed[t.Topic] = t
+	}
 	for _, l := range sc.letters {
 		if _, known := routes[l.origin]; known {
 			continue
 		}
 		route := deadletter.TopicCount{Topic: l.origin}
 		if code != protocol.DiscardDeadLetters {
-			route.RetryTopic, route.Problem = s.deps.destination(sc.group, l.origin, sc.Consumer)
+			route.RetryTopic, route.Problem = s.deps.destination(sc.group, l.origin, sc.Consumer, previewed[l.origin])
 		}
 		if routes[l.origin] = route; code != protocol.RedriveDeadLetters || route.Problem != "" {
 			continue

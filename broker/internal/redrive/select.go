@@ -24,7 +24,7 @@ const (
 // letter is a selected dead letter.
 type letter struct {
 	*message.Message
-	origin string // deadletter.OriginTopic
+	origin string // the stored name of deadletter.OriginTopic
 	state  deadletter.State
 }
 
@@ -49,6 +49,8 @@ type scan struct {
 	group string
 	ids   map[string]bool // in upper case
 
+	storedTopic func(group, named string) string
+
 	letters    []letter
 	next       int64 // the queue offset at which the next request continues
 	done       bool
@@ -57,8 +59,8 @@ type scan struct {
 	scannedBytes, selectedBytes int
 }
 
-func newScan(group string, r *deadletter.Request) *scan {
-	sc := &scan{Request: r, group: group, ids: map[string]bool{}}
+func newScan(group string, r *deadletter.Request, storedTopic func(group, named string) string) *scan {
+	sc := &scan{Request: r, group: group, ids: map[string]bool{}, storedTopic: storedTopic}
 	for _, id := range r.Selection.IDs {
 		sc.ids[strings.ToUpper(id)] = true
 	}
@@ -134,7 +136,7 @@ func (sc *scan) take(m *message.Message) bool {
 		sc.next, sc.done = m.QueueOffset, true
 		return false
 	}
-	l := letter{Message: m, origin: deadletter.OriginTopic(m, sc.group)}
+	l := letter{Message: m, origin: sc.storedTopic(sc.group, deadletter.OriginTopic(m, sc.group))}
 	if !message.SafeName(l.origin) { // a client can send anything to a dead-letter topic
 		l.origin = ""
 	}
@@ -154,7 +156,7 @@ func (sc *scan) matches(l *letter) bool {
 	switch {
 	case l.StoreTimestampMs < s.BeginMs, s.EndMs > 0 && l.StoreTimestampMs > s.EndMs:
 		return false
-	case s.Topic != "" && s.Topic != l.origin, s.Tag != "" && s.Tag != tag:
+	case s.Topic != "" && s.Topic != l.origin && s.Topic != deadletter.OriginTopic(l.Message, sc.group), s.Tag != "" && s.Tag != tag:
 		return false
 	case s.Key != "" && s.Key != keys && !slices.Contains(strings.Split(keys, " "), s.Key):
 		return false

@@ -68,6 +68,10 @@ type Request struct {
 	Limit     int       `json:"limit,omitzero"`     // the most dead letters to select. With 0 the Response has only Queue and Before
 	List      bool      `json:"list,omitzero"`      // fill Response.Letters
 	Consumer  Consumer  `json:"consumer,omitempty"` // if empty, the Broker determines it
+
+	// Previewed is the Topics of earlier responses. A topic keeps its Problem, so that a change affects no more than its preview
+	// has counted. It keeps its kind of consumer while the Broker cannot determine that, as just after a failover.
+	Previewed []TopicCount `json:"previewed,omitempty"`
 }
 
 // Validate returns an error that names the invalid member.
