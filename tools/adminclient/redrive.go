@@ -78,6 +78,7 @@ type DeadLetterScope struct {
 	BrokerName string
 	Offsets    []int64 // see deadletter.Selection
 	Before     int64
+	Previewed  []deadletter.TopicCount // see deadletter.Request
 }
 
 // DeadLetterResult is what a job has found or changed so far.
@@ -107,7 +108,9 @@ func (r *DeadLetterResult) Scopes() []DeadLetterScope {
 	scopes := []DeadLetterScope{}
 	for _, p := range r.Parts {
 		if p.Done {
-			scopes = append(scopes, p.DeadLetterScope)
+			scope := p.DeadLetterScope
+			scope.Previewed = p.Topics
+			scopes = append(scopes, scope)
 		}
 	}
 	return scopes
@@ -228,6 +231,17 @@ func (a *Admin) advance(code int32, job *DeadLetterJob, p *DeadLetterPart) error
 		}
 		p.Queue, p.Before, r.Selection.Before = resp.Queue, resp.Before, resp.Before
 	}
+	// A failed request may have stored its copies, and no state would keep the next attempts from storing more. So wait until the
+	// Broker confirms a request that changes nothing.
+	if p.Err != nil && code == protocol.RedriveDeadLetters && slices.Contains(r.Selection.States, deadletter.Redriven) {
+		if _, err := a.callDeadLetters(code, at, job.Group, r); err != nil {
+			return err
+		}
+	}
+	if r.Previewed = p.Previewed; r.Previewed == nil {
+		r.Previewed = p.Topics
+	}
+	r.Previewed = r.Previewed[:min(len(r.Previewed), deadletter.MaxLimit)]
 	if r.Limit = deadletter.MaxLimit; job.Rate > 0 {
 		r.Limit = min(max(job.Rate/requestsPerSecond, 1), deadletter.MaxLimit)
 	}

@@ -57,6 +57,7 @@ func (c *deadChange) execute(rq *request, o *outcome) error {
 	}
 	r, ended := &deadRun{discard: c.discard, total: c.count}, make(chan struct{})
 	r.progress.Store(&deadProgress{})
+	c.job.Scopes = c.found.Scopes()
 	console, a := rq.Console, rq.deadAdmin(rq.deadRuns.ctx)
 	run.Spawn("console redrive", func() {
 		defer close(ended)
