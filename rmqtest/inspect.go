@@ -15,6 +15,7 @@ import (
 
 	"rocketd/compat/fastjson"
 	"rocketd/internal/auth"
+	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/remoting"
@@ -210,6 +211,9 @@ func (s *servers) createWith(topic string, queues int, attributes string) error 
 func (s *servers) beforeRoute(c *remoting.Call) error {
 	topic, _ := c.Request().Field("topic")
 	if c.Peer() == nil || c.Request().Code != protocol.GetRouteInfoByTopic || !message.IsRetryTopic(topic) || !s.broker.Config().AutoCreateSubscriptionGroup {
+		return nil
+	}
+	if _, byBroker := c.Request().Field(diagnostics.ScaleOutField); byBroker { // it queries the route while it creates the topic
 		return nil
 	}
 	if s.call(protocol.NewRequest(protocol.GetTopicConfig, &protocol.GetTopicConfigHeader{Topic: topic}), nil) == nil {
