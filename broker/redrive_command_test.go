@@ -59,7 +59,12 @@ func TestTheRedriveCommandReportsWhatItHasNotDone(t *testing.T) {
 			"":                           "broker-b: 3 dead letters of T cannot be redriven: the Broker cannot tell",
 			"--dry-run":                  "add --consumer",
 			"--key=":                     "--key is empty",
-			"-i ID0 ID1":                 "separate several values by commas",
+			"-i ID0 ID1":                 "separate several IDs or states by commas",
+			"-k k1 -k k2":                "--key can be given only once",
+			"-k k1,k2":                   "-k takes one key",
+			"-i ID9":                     "no dead letter of G has one of these IDs",
+			"--tag a||b":                 "--tag takes one tag",
+			"-b 1d -e 2d":                "after the end",
 			"--rate 0":                   "above 0",
 			"-b 1h -e 2h":                "after the end",
 			"-b yesterday":               "an age such as 2h",
@@ -73,6 +78,7 @@ func TestTheRedriveCommandReportsWhatItHasNotDone(t *testing.T) {
 		require.Regexp(t, `broker-a +ID1 .* new +T +- +k1\n`, c.succeeds("redrive -g G --consumer grpc --dry-run --list 5 -b 1h -i id1,ID9"))
 		c.remains("", "dead-letter %DLQ%G G 3")
 		require.Contains(t, c.succeeds("redrive -g G --discard -k k1"), "Discarded 2 of 2 ")
+		require.Contains(t, c.succeeds("redrive -g G --discard -k k1 -b 7d"), "Discarded 0 of 0 ")
 		c.remains("", "dead-letter %DLQ%G G 2")
 
 		done := make(chan struct{})

@@ -25,6 +25,7 @@ type option struct {
 	text        string
 	arg         bool // the option takes a value
 	required    bool
+	once        bool   // repeating the option is an error
 	extension   bool   // only rocketd has the option: -h lists it separately, and the help that equals Java's omits it
 	group       string // options with the same group are mutually exclusive; if they are required, one must be given
 }
@@ -184,6 +185,9 @@ func (p *parser) shortOrLong(token string) error {
 func (p *parser) take(o *option) error {
 	if p.current != nil {
 		return usageErrorf("Missing argument for option: %s", p.current.key())
+	}
+	if o.once && p.found.has(o.key()) {
+		return usageErrorf("--%s can be given only once", o.long)
 	}
 	if o.group != "" {
 		if other, ok := p.selected[o.group]; ok && other != o.key() {

@@ -28,7 +28,7 @@ const (
 )
 
 func redriveCommand() *command {
-	return &command{
+	c := &command{
 		name: "redrive", class: "RedriveSubCommand", run: redrive, strict: true,
 		text: "Deliver a group's dead letters to that group again, or discard them.",
 		options: []option{
@@ -37,7 +37,7 @@ func redriveCommand() *command {
 			{long: "tag", arg: true, text: "Select the messages with this tag"},
 			{short: "k", long: "key", arg: true, text: "Select the messages with this key"},
 			{short: "i", long: "msgId", arg: true, text: "Select the messages with these IDs, separated by commas"},
-			{short: "b", long: "begin", arg: true, text: "Select those that failed since this time: 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h"},
+			{short: "b", long: "begin", arg: true, text: "Select those that failed since this time: 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h or 7d"},
 			{short: "e", long: "end", arg: true, text: "Select those that failed up to this time"},
 			{long: "state", arg: true, text: "Select these states, separated by commas: new (default), discarded, redriven"},
 			{long: "dry-run", text: "Count the selected dead letters, but change nothing"},
@@ -48,6 +48,10 @@ func redriveCommand() *command {
 			{long: "timeout", arg: true, text: "How long to wait for a Broker that is down. Default: 2m"},
 		},
 	}
+	for i := range c.options {
+		c.options[i].once = true
+	}
+	return c
 }
 
 // redriveResult is the JSON result of redrive.
@@ -89,6 +93,9 @@ func redrive(s *session, o parsedOptions) error {
 	s.printPreview(preview, result.Discard)
 	result.Selected = preview.Count()
 	failures, last := append(redriveFailures(preview), s.downGroupsBeside(preview)...), preview
+	if result.Selected == 0 && len(failures) == 0 {
+		failures = s.unknownLetters(job)
+	}
 	if !result.DryRun && s.Ctx.Err() == nil {
 		verb, change := "Redrove", s.RedriveDeadLetters
 		if result.Discard {
@@ -126,14 +133,37 @@ func redrive(s *session, o parsedOptions) error {
 	return s.report(result)
 }
 
+// unknownLetters returns an error if a job names a key or IDs that no dead letter has, in any state.
+func (s *session) unknownLetters(job adminclient.DeadLetterJob) []error {
+	if job.Selection.Key == "" && job.Selection.IDs == nil {
+		return nil
+	}
+	job.Selection = deadletter.Selection{States: deadletter.States, Key: job.Selection.Key, IDs: job.Selection.IDs}
+	found, err := s.PreviewDeadLetters(job)
+	switch {
+	case found.Count() > 0:
+		return nil
+	case err != nil:
+		return []error{err}
+	case job.Selection.IDs == nil:
+		return []error{fmt.Errorf("no dead letter of %s has the key %q; -k takes one key", job.Group, job.Selection.Key)}
+	case job.Selection.Key == "":
+		return []error{fmt.Errorf("no dead letter of %s has one of these IDs", job.Group)}
+	}
+	return []error{fmt.Errorf("no dead letter of %s has both this key and one of these IDs", job.Group)}
+}
+
 func (s *session) redriveJob(o parsedOptions) (job adminclient.DeadLetterJob, err error) {
 	if o.has(operandKey) {
-		return job, usageErrorf("Unexpected argument %q; separate several values by commas", o[operandKey])
+		return job, usageErrorf("Unexpected argument %q; separate several IDs or states by commas", o[operandKey])
 	}
 	for _, opt := range redriveCommand().options {
 		if opt.arg && o.has(opt.key()) && o.text(opt.key()) == "" { // as from an unset shell variable; it must not select everything
 			return job, usageErrorf("--%s is empty", opt.long)
 		}
+	}
+	if tag := o.text("tag"); tag == "*" || strings.Contains(tag, "||") {
+		return job, usageErrorf("--tag takes one tag, not a subscription's expression; omit it to select all tags")
 	}
 	list := func(key string) []string {
 		return strings.FieldsFunc(o.text(key), func(r rune) bool { return r == ',' || r <= ' ' })
@@ -173,9 +203,20 @@ func (s *session) timeOrAge(o parsedOptions, key string) (int64, error) {
 	if age, err := time.ParseDuration(o.text(key)); err == nil && age > 0 {
 		return max(s.Clock.Now().Add(-age).UnixMilli(), 1), nil
 	}
+	if number, inDays := strings.CutSuffix(o.text(key), "d"); inDays {
+		if days, err := parseInt32(number); err == nil && days > 0 {
+			return max(s.Clock.Now().UnixMilli()-int64(days)*(24*time.Hour).Milliseconds(), 1), nil
+		}
+	}
+	if listed, err := time.ParseInLocation(time.DateTime, o.text(key), time.Local); err == nil { // as --list prints it
+		if key == "e" {
+			listed = listed.Add(time.Second - time.Millisecond)
+		}
+		return max(listed.UnixMilli(), 1), nil
+	}
 	ms, err := s.parseTime(o.text(key))
 	if err != nil {
-		return 0, usageErrorf("-%s must be like 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h, not %q", key, o.text(key))
+		return 0, usageErrorf("-%s must be like 2026-01-31#13:00:00:000, milliseconds, or an age such as 2h or 7d, not %q", key, o.text(key))
 	}
 	return max(ms, 1), nil
 }
