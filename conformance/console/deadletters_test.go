@@ -54,13 +54,15 @@ func TestAllPagesAgreeOnTheStateOfEachDeadLetter(t *testing.T) {
 	s.await("trace?group=billing&key=order-0", "it is in the dead-letter queue .* redrive it")
 	s.await("trace?group=billing&key=order-4", "a dead letter, which was discarded")
 	s.await("trace?group=billing&key=order-1", "moved to the dead-letter queue .* redriven .* next in the queue")
-	s.commit("billing", "%RETRY%billing", 0, 2)
+	commit := adminclient.Request(protocol.UpdateConsumerOffset, protocol.UpdateConsumerOffsetHeader{ConsumerGroup: "billing", Topic: "%RETRY%billing", CommitOffset: 2})
+	commit.SetField(protocol.ExtPassedOn, "true") // without a pull, it would otherwise count as a reset
+	s.must(s.admin.CallBroker(s.broker, commit))
 	s.await("trace?group=billing&key=order-1", "now billing Consumed")
 
 	s.post("plan", redrive+"pick=1/0/broker-a").says(409, "No dead letter matches")
 	s.post("plan", redriveAll+"&state=all").says(200, "Redrive 6 dead letters", "2 of them were redriven before")
 	s.post("plan", redriveAll+"&topic=other").says(409, "No dead letter matches")
-	s.post("plan", redriveAll+"&text=order").says(400)
+	s.post("plan", redriveAll+"&text=order").says(400, "apply the filter and tick rows")
 	byID := s.post("plan", redriveAll+"&tag=paid&id="+strings.ToLower(s.stored("orders")[2].ID())).says(200, "Redrive 1 dead letter ")
 	s.mqadmin("", strings.TrimPrefix(textOf(byID.element("pre", "")), "mqadmin"))
 	byID.confirm().says(409, "No dead letter matches")
@@ -74,7 +76,7 @@ func TestManyDeadLettersTakeOneConfirmation(t *testing.T) {
 	ids := s.deadLetters(6)
 	adminclient.Each(slices.Repeat(ids[5:], 999), func(_ int, id string) { s.deadLetter("billing", id) })
 	s.await("dead", "billing 1,005 0 0").follow("billing").follow("Continue").
-		says(200, `State (\S+ \S+ \S+ \S+ broker-a orders 1 order-5 new ){100}Scanned 101`, "101 to 200 of 1,005")
+		says(200, `State (\S+ \S+ \S+ \S+ broker-a orders order-5 new ){100}Scanned 101`, "101 to 200 of 1,005")
 	require.Equal(t, 1006, strings.Count(s.get("dead.csv?group=billing").raw, "\n"))
 	plan := s.post("plan", redriveAll).says(200, "Redrive 1,005 dead letters")
 	s.deadLetter("billing", ids[0])
@@ -124,6 +126,17 @@ func TestDeadLettersOnAPhone(t *testing.T) {
 	}
 	b.choose("Cancel", "3 new of 3")
 	require.Equal(t, "0", b.eval(`String(document.querySelectorAll(".pick :checked").length)`))
+}
+
+func TestARedriveUsesTheFilterThatThePageShows(t *testing.T) {
+	t.Parallel()
+	s := inProcess(t)
+	s.deadLetters(3)
+	b := s.newTab()
+	b.open("dead?group=billing")
+	b.fill("Key", "order-1")
+	b.eval(`document.querySelector("[name=which]").value = "filter"`)
+	b.choose("Redrive…", "Redrive 1 dead letter .* Key order-1")
 }
 
 func TestDeletingAGroupKeepsTheRetryTopicThatAnotherGroupPops(t *testing.T) {

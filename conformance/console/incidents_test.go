@@ -114,7 +114,7 @@ func TestIncidentDeadLettersAfterABugFix(t *testing.T) {
 
 	b.open("")
 	b.choose("mailer 14 new dead letters", "14 new of 14")
-	b.eval(`document.querySelector("th.pick input").click()`)
+	b.fill("Scope", "a") // all that match the filter
 	b.choose("Redrive", "orders 14 %RETRY%mailer")
 	b.screenshot("redrive")
 	require.Empty(t, s.stored("%RETRY%mailer"))

@@ -72,7 +72,7 @@ func TestTrueNumbers(t *testing.T) {
 
 			s.deadLetter("billing", ids[1])
 			s.await("", "billing 1 new dead letter ")
-			s.await("dead?group=billing", "orders 1 order-1 new")
+			s.await("dead?group=billing", "orders order-1 new")
 			s.await("topic?name=%25RETRY%25billing", "Consumers billing")
 			if kind == target.Java || kind == target.Java4 {
 				s.post("plan", redriveAll).says(409, "cannot redrive or discard dead letters")

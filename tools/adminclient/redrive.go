@@ -24,23 +24,20 @@ func (a *Admin) QueryDeadLetters(at Holder, group string, r deadletter.Request) 
 	return a.callDeadLetters(protocol.GetDeadLetters, at, group, r)
 }
 
-// DeadLetterStates returns the states of the dead letters at these queue offsets. It omits those that no longer exist.
-func (a *Admin) DeadLetterStates(at Holder, group string, offsets []int64) (map[int64]deadletter.State, error) {
-	states := map[int64]deadletter.State{}
-	for some := range slices.Chunk(offsets, deadletter.MaxLimit) {
-		r := deadletter.Request{Selection: deadletter.Selection{States: deadletter.States, Offsets: some}, Limit: deadletter.MaxLimit, List: true}
-		for done := false; !done; {
-			resp, err := a.QueryDeadLetters(at, group, r)
-			if err != nil {
-				return nil, err
-			}
-			for _, l := range resp.Letters {
-				states[l.Offset] = l.State
-			}
-			r.From, done = resp.Next, resp.Done
-		}
+// DeadLetterState returns the state of a group's dead letter, or "" if its queue no longer has it. The key index still finds the
+// records of a deleted queue, whose offsets may belong to other messages by now.
+func (a *Admin) DeadLetterState(group string, m *Message) (deadletter.State, error) {
+	selection := deadletter.Selection{States: deadletter.States, Offsets: []int64{m.QueueOffset}}
+	resp, err := a.QueryDeadLetters(m.Holder, group, deadletter.Request{Selection: selection, Limit: 1, List: true})
+	switch {
+	case err != nil:
+		return "", err
+	case resp.Unreadable > 0:
+		return "", fmt.Errorf("the dead letter at offset %d is damaged", m.QueueOffset)
+	case len(resp.Letters) == 0 || resp.Letters[0].PhyOffset != m.PhyOffset:
+		return "", nil
 	}
-	return states, nil
+	return resp.Letters[0].State, nil
 }
 
 func (a *Admin) callDeadLetters(code int32, at Holder, group string, r deadletter.Request) (_ *deadletter.Response, err error) {

@@ -124,8 +124,8 @@ func deadForm(group string, f deadFilter) *form {
 // deadTable lists the matching dead letters of all Brokers, oldest first.
 func (rq *request) deadTable(scan *deadScan, pickable bool) section {
 	s := section{Empty: i18n.T("Nothing to show."), Columns: []column{
-		textColumn(i18n.T("Message")), textColumn(i18n.T("Dead since")), textColumn(i18n.T("Topic")), numberColumn(i18n.T("Attempts")),
-		textColumn(i18n.T("Keys")), textColumn(i18n.T("State")),
+		textColumn(i18n.T("Message")), textColumn(i18n.T("Dead since")), textColumn(i18n.T("Topic")), textColumn(i18n.T("Keys")),
+		textColumn(i18n.T("State")),
 	}}
 	render := func(m *adminclient.Message) row {
 		r, id := row{Expand: rq.contentURL(m)}, messageLink(m)
@@ -133,7 +133,7 @@ func (rq *request) deadTable(scan *deadScan, pickable bool) section {
 			r.Pick = formatPosition(protocol.MessageQueue{BrokerName: m.Holder.Name}, m.QueueOffset)
 		}
 		stored := cell{Text: time.UnixMilli(m.StoreTimestampMs), Note: m.Holder.Name}
-		r.Cells = []cell{id, stored, topicLink(originTopic(m, scan.group)), text(m.ReconsumeTimes), text(m.Keys()), text(stateNames[scan.state(m)])}
+		r.Cells = []cell{id, stored, topicLink(originTopic(m, scan.group)), text(m.Keys()), text(stateNames[scan.state(m)])}
 		return r
 	}
 	s.Rows, s.Links = (&scanner{request: rq, criteria: scan.criteria(), ranges: scan.ranges, direction: oldestFirst, maxRows: pageRows, render: render}).run()

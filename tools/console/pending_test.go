@@ -59,6 +59,16 @@ func TestPendingMessagesAppearUnderTheirOwnTopicAndKey(t *testing.T) {
 	})
 }
 
+func TestAScheduledMessageIsDueAtTheTimeThatItsProducerHasSet(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newShop(t, rmqtest.Config("recallMessageEnable", "true"))
+		due := time.Now().Add(time.Hour).Truncate(time.Second)
+		m := s.send(0, "x", "TIMER_DELIVER_MS="+decimal(due.UnixMilli())+";")
+		require.Contains(t, plainText(s.page("waiting")), due.Format(time.TimeOnly))
+		require.Contains(t, s.post("plan", "change=recall&broker=a&id="+m.MsgID).Body.String(), due.Format(time.TimeOnly))
+	})
+}
+
 func TestPendingMessagesAreDecidedFromTheSearch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newShop(t, rmqtest.Config("recallMessageEnable", "true"))

@@ -75,7 +75,7 @@ func (rq *request) planRecall() (*plan, error) {
 	topic := realTopic(m)
 	p := &plan{title: i18n.T("Recall 1 message for {1}", topic), back: "waiting", destructive: true}
 	p.notice(doctor.Warning, i18n.T("No consumer group will receive the message. This cannot be undone."))
-	p.add(rq.pendingFacts(m, tile{i18n.T("Due"), text(time.UnixMilli(dueMs(m)))}))
+	p.add(rq.pendingFacts(m, tile{i18n.T("Due"), text(time.UnixMilli(messagetrack.TimerDueMs(m)))}))
 	p.execute = func(rq *request, o *outcome) error {
 		// Rebuild the recall handle that the producer received when it sent the message.
 		handle := protocol.RecallHandle{Topic: topic, BrokerName: m.Holder.Name, TimeText: decimal(dueMs(m) + 1), UniqKey: m.UniqKey()}

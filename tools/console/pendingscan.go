@@ -16,6 +16,7 @@ import (
 	"rocketd/tools/adminclient"
 	"rocketd/tools/doctor"
 	"rocketd/tools/i18n"
+	"rocketd/tools/messagetrack"
 )
 
 // dueWithin are the histogram buckets for the time until delivery. One more bucket holds everything later.
@@ -238,7 +239,7 @@ func (rq *request) readTimers(b *doctor.Broker, w *pendingMessages) error {
 			}
 			bucket, _ := slices.BinarySearch(dueWithin[:], left)
 			w.timers[bucket]++
-			rq.listDue(w, m, dueMs(m), i18n.T("scheduled"))
+			rq.listDue(w, m, messagetrack.TimerDueMs(m), i18n.T("scheduled"))
 		}
 	}
 	w.partial = w.partial || (end > begin && b.Number("timerCongestNum") > 0)

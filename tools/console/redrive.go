@@ -169,8 +169,13 @@ func (rq *request) formDeadJob(c *deadChange, group string, f deadFilter, queues
 	}
 	byFilter := rq.form.Get("which") == wholeFilter
 	request := deadletter.Request{Selection: f.Selection, Consumer: c.job.Consumer}
-	if request.Validate() != nil || (byFilter && f.text != "") || (c.discard && !slices.Contains(f.States, deadletter.New)) {
+	switch {
+	case request.Validate() != nil:
 		return 0, errBadForm()
+	case byFilter && f.text != "":
+		return 0, invalid("which", i18n.T("With a filter on the body, apply the filter and tick rows."))
+	case c.discard && !slices.Contains(f.States, deadletter.New):
+		return 0, invalid("which", i18n.T("Only new dead letters can be discarded."))
 	}
 	if c.discard {
 		c.job.Selection.States = []deadletter.State{deadletter.New}

@@ -111,6 +111,8 @@ func (g *groupTrace) outcome() Outcome {
 		if o = g.progress(last, g.positionOf(last), complete); o.State == Waiting && last.ReconsumeTimes > 0 {
 			o.State, o.Level = Retrying, max(o.Level, doctor.Warning)
 		}
+		o.Retry = last
+		g.noteStrandedRedrive(&o)
 		o.add(i18n.T("This refers to its latest copy: retry {1} in {2}, {3}.", last.ReconsumeTimes, last.Topic, Position(last)))
 	}
 	return o

@@ -90,6 +90,8 @@ type Outcome struct {
 
 	// Held is the latest record of a message in the states Scheduled and Uncommitted. A recall, commit or rollback names it.
 	Held *adminclient.Message
+	// Retry is the record in the group's retry topic to which the state refers. It is nil if that is the original message.
+	Retry *adminclient.Message
 }
 
 func outcome(state string, level doctor.Level, summary i18n.Phrase, details ...i18n.Phrase) Outcome {

@@ -46,10 +46,15 @@ func groupTopics(group, topic string) []string {
 // SlotMs returns the start of the timer slot in which a scheduled message is delivered.
 func SlotMs(m *adminclient.Message) int64 { return number(property(m, message.PropTimerOutMs)) }
 
+// TimerDueMs returns the delivery time that the producer of a scheduled message has set, or else the start of its slot.
+func TimerDueMs(m *adminclient.Message) int64 {
+	return max(SlotMs(m), number(property(m, message.PropTimerDeliverMs)))
+}
+
 // dueMs returns the delivery time of a delayed or scheduled record, or 0 if its delay level is not configured.
 func (t *Tracer) dueMs(m *adminclient.Message) int64 {
 	if m.Topic == message.TimerTopic {
-		return max(SlotMs(m), number(property(m, message.PropTimerDeliverMs)))
+		return TimerDueMs(m)
 	}
 	if levels := strings.Fields(t.Cluster.Serving(m.Holder.Name).Config["messageDelayLevel"]); m.QueueID >= 0 && int(m.QueueID) < len(levels) {
 		return m.StoreTimestampMs + diagnostics.DelayOfLevel(levels[m.QueueID]).Milliseconds()

@@ -181,12 +181,13 @@ func (s *session) addReviews(cluster *doctor.Snapshot, q messagetrack.Query, ans
 				o.Details = slices.Concat(o.Details, review.Observations, review.Remarks)
 				continue
 			}
-			if o.Client = review.Holders[messagetrack.QueueOf(trace.Message)]; o.Client == "" && g.Consumers() == 1 {
+			delivered := cmp.Or(o.Retry, trace.Message)
+			if o.Client = review.Holders[messagetrack.QueueOf(delivered)]; o.Client == "" && g.Consumers() == 1 {
 				o.Client = g.Online.ConnectionSet[0].ClientID
 			}
 			var evidence []i18n.Phrase
 			if !g.Broadcasts() {
-				o.Client, evidence = cluster.ConsumerOf(g, trace.Message, o.Client)
+				o.Client, evidence = cluster.ConsumerOf(g, delivered, o.Client)
 			}
 			o.Details = slices.Concat(o.Details, evidence, review.Observations, review.Remarks, review.Delivery)
 			if o.State == messagetrack.Consumed {

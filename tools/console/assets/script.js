@@ -104,6 +104,12 @@ function updateExportLinks() {
   }
 }
 
+// So does a change of all that match the filter.
+function useShownFilter({ formData }) {
+  if (formData.get("which") !== "filter") return;
+  for (const [name, value] of new FormData(main.querySelector("form:not([method])"))) formData.set(name, value);
+}
+
 // A refresh would discard the focus, selection or input of the user.
 function inUse() {
   const focused = document.activeElement !== main && main.contains(document.activeElement);
@@ -148,6 +154,7 @@ addEventListener("keydown", (event) => {
 });
 main.addEventListener("input", () => (edited = true));
 main.addEventListener("input", updateExportLinks);
+main.addEventListener("formdata", useShownFilter, true);
 addEventListener("pageshow", updateExportLinks); // the browser restores the input of a page that the user returns to
 addControls();
 // On a phone the navigation scrolls sideways.
