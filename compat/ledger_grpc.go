@@ -42,6 +42,9 @@ var grpcLedger = []Entry{
 		"undeclared one gets FORBIDDEN for those of another. A request with two namespaces, or one above 255 bytes, is rejected. " +
 		"The Java Proxy ignores namespaces.",
 		"A consumer in one namespace would take the messages of another.", nil},
+	{"grpc-queue-ids", "grpc", Deliberate, "If a topic's readQueueNums and writeQueueNums differ, its route gives the lowest IDs to the queues that " +
+		"are both readable and writable. The Java Proxy gives them the highest.",
+		"The Node.js producer uses only the ID 0, so all its sends would fail while removed queues are still being consumed.", nil},
 	{"grpc-slaves", "grpc", Deliberate, "A topic route lists each queue once, at its master. Slave addresses are included only if the client lists them among its own endpoints. The Java Proxy in local mode lists all queues again for each slave.", "Clients connect to every endpoint of a route at startup, and a slave may have no gRPC port.", nil},
 	{"grpc-termination", "grpc", Deliberate, "After NotifyClientTermination, only settings on a new Telemetry stream register the client again. The Java Proxy also accepts settings on the old stream.", "The termination can overtake the client's last calls, and subscription.hold would stall the group's queues for a consumer that has stopped.", nil},
 	{"grpc-forward", "grpc", Deliberate, "While a Broker has no write permission for a topic, for example after wipeWritePerm, its gRPC port forwards sends to another Broker, or rejects them if there is none. It also forwards calls addressed to another Broker, and consumers' heartbeats to the other Brokers on its host. The Java Proxy in local mode serves all of these from its own Broker.", "The Go client ignores the permissions in a topic route, so its messages would be lost with the drained Broker, and the other Broker's messages would never be delivered.", nil},

@@ -71,7 +71,7 @@ func TestEveryMethodRejectsUnauthenticatedCalls(t *testing.T) {
 				require.Equal(t, c.text, got.GetMessage(), method.Name())
 			}
 		}
-		require.Equal(t, 13, implemented)
+		require.Equal(t, 15, implemented)
 	})
 }
 

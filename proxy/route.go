@@ -66,7 +66,7 @@ func orNotFound(topic string, parts int, err error) error {
 	return err
 }
 
-// permissions returns the permission of each queue, in Java's order, which clients compare: READ_WRITE queues last.
+// permissions returns the permission of each queue by its ID. Deviation: LEDGER.md, grpc-queue-ids.
 func permissions(p *Part) []v2.Permission {
 	if p.Perm&(protocol.PermRead|protocol.PermWrite) == 0 { // clients fail to start if the route has no queues
 		return slices.Repeat([]v2.Permission{v2.Permission_NONE}, int(max(1, p.ReadQueueNums, p.WriteQueueNums)))
@@ -74,7 +74,7 @@ func permissions(p *Part) []v2.Permission {
 	read, write := p.readableQueues(), p.writableQueues()
 	both := min(read, write)
 	repeat := func(p v2.Permission, n int32) []v2.Permission { return slices.Repeat([]v2.Permission{p}, int(n)) }
-	return slices.Concat(repeat(v2.Permission_READ, read-both), repeat(v2.Permission_WRITE, write-both), repeat(v2.Permission_READ_WRITE, both))
+	return slices.Concat(repeat(v2.Permission_READ_WRITE, both), repeat(v2.Permission_READ, read-both), repeat(v2.Permission_WRITE, write-both))
 }
 
 // endpoints returns the gRPC endpoints of hosts. Without hosts, it returns the address that the client used for this

@@ -75,9 +75,25 @@ func TestTheRouteOfAClosedTopicHasQueues(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, v2.Code_FORBIDDEN, response.Status.Code)
 
-	open := []v2.Permission{v2.Permission_WRITE, v2.Permission_READ_WRITE, v2.Permission_READ_WRITE}
+	open := []v2.Permission{v2.Permission_READ_WRITE, v2.Permission_READ_WRITE, v2.Permission_WRITE}
 	srv.WaitFor("the open topic", func() bool { return slices.Equal(open, permit(protocol.PermRead|protocol.PermWrite)) })
 	r.send("orders", "a book")
+}
+
+// The Node.js producer uses only the queues with the ID 0.
+func TestQueueZeroStaysWritableWithFewerWriteQueues(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		srv := startServers(t)
+		mustHandle(t, srv, protocol.NewRequest(protocol.UpdateAndCreateTopic, &protocol.CreateTopicHeader{
+			Topic: "orders", DefaultTopic: "TBW102", ReadQueueNums: 3, WriteQueueNums: 1, Perm: protocol.PermRead | protocol.PermWrite,
+			TopicFilterType: protocol.SingleTag,
+		}))
+		byID := map[int32]v2.Permission{}
+		for _, q := range dial(t, serveLocal(t, srv), "producer").route("orders") {
+			byID[q.Id] = q.Permission
+		}
+		require.Equal(t, map[int32]v2.Permission{0: v2.Permission_READ_WRITE, 1: v2.Permission_READ, 2: v2.Permission_READ}, byID)
+	})
 }
 
 func TestAProducerOfTwoTopicsUsesAllQueues(t *testing.T) {
