@@ -61,7 +61,7 @@ func goodRequests(stored, half, givenUp *message.Message) map[int32]goodRequest 
 		protocol.PullMessage:                          {pull, ""},
 		protocol.LitePullMessage:                      {pull, ""},
 		protocol.PopMessage:                           {"consumerGroup=G topic=T queueId=-1 maxMsgNums=32 invisibleTime=1000 pollTime=1 bornTime=0 initMode=0 expType=TAG exp=* order=false attemptId=a", ""},
-		protocol.PopBroadcast:                         {"clientId=c consumerGroup=G topic=T maxMsgNums=32 pollTime=1 attemptId=a push=true age=1", ""},
+		protocol.PopBroadcast:                         {"clientId=c consumerGroup=B topic=T maxMsgNums=1 invisibleTime=1 pollTime=1 attemptId=a age=1", ""},
 		protocol.PopLiteMessage:                       {"clientId=c consumerGroup=LG topic=P maxMsgNum=32 invisibleTime=1000 pollTime=1 bornTime=0 attemptId=a rocketdMaxPerQueue=1", ""},
 		protocol.LiteSubscriptionCtl:                  {"", `{"subscriptionSet":[{"action":"PARTIAL_ADD","clientId":"c","group":"LG","topic":"P","liteTopicSet":["a"],"offsetOption":{"type":"TAIL_N","value":1},"version":1}]}`},
 		protocol.GetBrokerLiteInfo:                    {},
@@ -249,6 +249,7 @@ func TestEveryServedCodeHasAGoodRequest(t *testing.T) {
 	mayFail := []int32{ // the client does not respond
 		protocol.GetConsumerRunningInfo, protocol.ConsumeMessageDirectly, protocol.SendReplyMessage, protocol.SendReplyMessageV2,
 		protocol.LitePullMessage, // INVOKE_BROKER_TO_RESET_OFFSET(222) runs first
+		protocol.PopBroadcast,    // a new client starts at the end
 		// This Broker has no Raft voters:
 		protocol.ControllerElectMaster, protocol.ControllerGetMetadataInfo, protocol.ControllerGetSyncStateData, protocol.GetBrokerEpochCache,
 		protocol.GetVoters, protocol.UpdateVoters,

@@ -3,11 +3,12 @@
 // Package redrive serves GET_DEAD_LETTERS(9485), REDRIVE_DEAD_LETTERS(9486) and DISCARD_DEAD_LETTERS(9487), which only rocketd
 // has. A request handles a bounded part of a group's dead-letter queue, and the Broker keeps no job: the state of each dead
 // letter is in the commit log, so a client continues by repeating its request on any master.
-// Outcomes: Success; InvalidParameter; for a change, those of a send. LEDGER.md, redrive.
+// Outcomes: Success; InvalidParameter; SystemError for a body that is no JSON; for a change, those of a send. LEDGER.md, redrive.
 package redrive
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"net/netip"
 	"slices"
@@ -81,7 +82,11 @@ func New(deps Deps) *Service { return &Service{deps: deps} }
 // Serve handles all three requests.
 func (s *Service) Serve(ctx context.Context, c *remoting.Call, h *protocol.DeadLettersHeader) (*protocol.Empty, error) {
 	code := c.Request().Code
-	r, err := decodeRequest(code, h.Group, c.Request().Body)
+	body := c.Request().Body
+	if len(body) > 0 && !jsontext.Value(body).IsValid() {
+		return nil, protocol.Errorf(protocol.SystemError, "the body is not valid JSON")
+	}
+	r, err := decodeRequest(code, h.Group, body)
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
