@@ -82,7 +82,8 @@ func TestModules(t *testing.T) {
 	modules := strings.Fields(string(out))
 	slices.Sort(modules)
 	require.Equal(t, []string{
-		"github.com/beorn7/perks", "github.com/cespare/xxhash/v2", "github.com/jonboulle/clockwork", "github.com/json-iterator/go",
+		"github.com/beorn7/perks", "github.com/cespare/xxhash/v2", "github.com/dchest/siphash", "github.com/jonboulle/clockwork",
+		"github.com/json-iterator/go",
 		"github.com/mattn/go-colorable", "github.com/mattn/go-isatty", "github.com/modern-go/concurrent", "github.com/modern-go/reflect2",
 		"github.com/munnerz/goautoneg", "github.com/pandatix/go-abnf", "github.com/pires/go-proxyproto", "github.com/prometheus/client_golang",
 		"github.com/prometheus/client_model", "github.com/prometheus/common", "github.com/prometheus/procfs", "github.com/puzpuzpuz/xsync/v4",

@@ -462,8 +462,13 @@ func TestAChangeThatReordersRemotingProducersIsReported(t *testing.T) {
 		out, _ := k.tryAdmin("doctor", group)
 		return strings.Contains(out, "may have consumed "+k.topic+" out of order")
 	})
-	out, _ = k.tryAdmin("drainBroker", "-b", "broker-a", "--timeout", "1s")
-	require.Contains(t, out, group+" may consume messages out of order")
+	for _, change := range []string{
+		"wipeWritePerm -b broker-b", "addWritePerm -b broker-b", "drainBroker -b broker-b --timeout 1s",
+		"updateTopicPerm -c DefaultCluster -p 4 -t " + k.topic,
+	} {
+		out, _ = k.tryAdmin(strings.Fields(change)...) // broker-b has none of the messages
+		require.Contains(t, out, group+" may consume messages out of order", change)
+	}
 }
 
 // While a Broker of Apache RocketMQ has queues of the topic, sends and deliveries work as without a placement.

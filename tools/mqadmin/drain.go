@@ -137,7 +137,7 @@ func (d *drainSession) round() error {
 	}
 	if d.o.has("undo") {
 		if r.State != diagnostics.NotDraining {
-			d.warnOfReorderingInCluster()
+			d.warnIfBrokerMovesKeys(d.BrokerName)
 		}
 		if err = d.set(addr, diagnostics.NotDraining); err == nil {
 			d.printf("%s is not draining.\n", d.BrokerName)
@@ -234,7 +234,7 @@ func (d *drainSession) advance(addr string, r *diagnostics.DrainReport) error {
 		if err := d.checkOtherWriters(addr, true); err != nil {
 			return err
 		}
-		d.warnOfReordering("", addr)
+		d.warnIfBrokerMovesKeys(d.BrokerName)
 		return cmp.Or(d.set(addr, diagnostics.Draining), errors.New("removed from the producers' topic routes"))
 	}
 	if r.State != d.stored { // the request that set it may have failed before the slaves had it

@@ -76,13 +76,17 @@ func (s *session) releaseOnOthers(info *protocol.ClusterInfo, name string) (topi
 	return slices.Compact(topics), failures
 }
 
-// warnOfReordering names the ordered groups whose messages a change may reorder. topic is empty for all topics of the Brokers.
-// A Broker that cannot tell, such as Apache RocketMQ, causes no warning.
-func (s *session) warnOfReordering(topic string, addrs ...string) {
+// orderRisks returns, by topic, the ordered groups whose messages a change may reorder. topic is empty for all topics of the masters.
+// A Broker that cannot tell, such as Apache RocketMQ, adds none.
+func (s *session) orderRisks(topic string, brokers []protocol.BrokerData) map[string][]string {
 	groups := map[string][]string{}
-	for _, addr := range addrs {
+	for _, b := range brokers {
+		master := b.BrokerAddrs[adminclient.MasterID]
+		if master == "" {
+			continue
+		}
 		req := adminclient.Request(protocol.GetOrderRisks, protocol.OrderRisksHeader{Topic: topic})
-		got, err := adminclient.Decode[protocol.OrderRisks](s.CallBroker(addr, req))
+		got, err := adminclient.Decode[protocol.OrderRisks](s.CallBroker(master, req))
 		if err != nil {
 			continue
 		}
@@ -90,6 +94,10 @@ func (s *session) warnOfReordering(topic string, addrs ...string) {
 			groups[risk.Topic] = append(groups[risk.Topic], risk.Groups...)
 		}
 	}
+	return groups
+}
+
+func (s *session) warnOfReordering(groups map[string][]string) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		slices.Sort(groups[name])
 		s.warn(fmt.Errorf("warning: this change moves keys of %s to other queues, and its producers choose their queues themselves, so %s may consume "+
@@ -98,51 +106,58 @@ func (s *session) warnOfReordering(topic string, addrs ...string) {
 	}
 }
 
-// warnIfQueuesMove precedes an update of a topic, given as its new configuration by Broker address.
-func (s *session) warnIfQueuesMove(topic string, configs map[string]*protocol.TopicConfig) {
-	query := rpc.AsTool(adminclient.Request(protocol.GetRouteInfoByTopic, protocol.RouteHeader{Topic: topic})) // a new topic has no route
+// routeOrEmpty returns an empty route for a new topic, and if there is no NameServer.
+func (s *session) routeOrEmpty(topic string) *protocol.TopicRoute {
+	query := rpc.AsTool(adminclient.Request(protocol.GetRouteInfoByTopic, protocol.RouteHeader{Topic: topic}))
 	route, err := adminclient.Decode[protocol.TopicRoute](s.CallNameServer(query))
 	if err != nil {
-		return // the topic is new, or there is no NameServer
+		return &protocol.TopicRoute{}
 	}
+	return route
+}
+
+// warnIfQueuesMove precedes an update of a topic, given as its new configuration by Broker address.
+func (s *session) warnIfQueuesMove(topic string, configs map[string]*protocol.TopicConfig) {
 	writable := func(perm, queues int32) int32 {
 		if !isWritable(perm, queues) {
 			return 0
 		}
 		return queues
 	}
-	before := map[string]int32{}
+	route, before := s.routeOrEmpty(topic), map[string]int32{}
 	for _, q := range route.QueueDatas {
 		before[q.BrokerName] = writable(q.Perm, q.WriteQueueNums)
 	}
 	for addr, cfg := range configs {
-		if before[masterOf(route, addr)] == writable(cfg.Perm, cfg.WriteQueueNums) {
-			continue
+		if before[masterOf(route, addr)] != writable(cfg.Perm, cfg.WriteQueueNums) {
+			s.warnOfReordering(s.orderRisks(topic, route.BrokerDatas))
+			return
 		}
-		var masters []string
-		for _, b := range route.BrokerDatas {
-			if master := b.BrokerAddrs[adminclient.MasterID]; master != "" {
-				masters = append(masters, master)
-			}
-		}
-		s.warnOfReordering(topic, masters...)
-		return
 	}
 }
 
-// warnOfReorderingInCluster precedes the undo of a drain, which moves keys away from all other masters.
-func (d *drainSession) warnOfReorderingInCluster() {
-	info, err := d.Clusters()
+// warnIfPermMovesKeys precedes a change of a topic's permission on some masters.
+func (s *session) warnIfPermMovesKeys(topic string, route *protocol.TopicRoute, perm int32, masters ...string) {
+	if slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
+		return isWritable(q.Perm, q.WriteQueueNums) != isWritable(perm, q.WriteQueueNums) &&
+			slices.ContainsFunc(masters, func(addr string) bool { return masterOf(route, addr) == q.BrokerName })
+	}) {
+		s.warnOfReordering(s.orderRisks(topic, route.BrokerDatas))
+	}
+}
+
+// warnIfBrokerMovesKeys precedes a change that removes or adds all write queues of a Broker. That also moves the keys of its topics
+// between the other masters.
+func (s *session) warnIfBrokerMovesKeys(broker string) {
+	info, err := s.Clusters()
 	if err != nil {
 		return
 	}
-	var masters []string
-	for _, b := range inCluster(info, clusterOf(info, d.BrokerName)).BrokerAddrTable {
-		if master := b.BrokerAddrs[adminclient.MasterID]; master != "" {
-			masters = append(masters, master)
-		}
-	}
-	d.warnOfReordering("", masters...)
+	risks := s.orderRisks("", slices.Collect(maps.Values(inCluster(info, clusterOf(info, broker)).BrokerAddrTable)))
+	maps.DeleteFunc(risks, func(topic string, _ []string) bool {
+		return !slices.ContainsFunc(s.routeOrEmpty(topic).BrokerDatas, func(b protocol.BrokerData) bool { return b.BrokerName == broker })
+	})
+	s.warnOfReordering(risks)
 }
 
 // inCluster returns the replica groups of one cluster.

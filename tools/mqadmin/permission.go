@@ -52,6 +52,7 @@ func (s *session) changeWritePerm(verb, broker string, req *protocol.Command, fi
 	if len(s.Names) == 0 {
 		return adminclient.ErrNoNames()
 	}
+	s.warnIfBrokerMovesKeys(broker)
 	var all []writePerm
 	for _, addr := range s.Names {
 		result := writePerm{NameServer: addr, BrokerName: broker}
@@ -118,6 +119,7 @@ func updateTopicPerm(s *session, o parsedOptions) error {
 	if err != nil {
 		return err
 	}
+	s.warnIfPermMovesKeys(topic, route, perm, masters...)
 	all := make([]topicPerm, 0, len(masters))
 	if err := s.eachBroker(masters, func(addr string) error {
 		cfg := s.routedTopic(addr, route, topic)
@@ -173,6 +175,7 @@ func (s *session) updateTopicPermAt(addr string, route *protocol.TopicRoute, top
 		s.printf("new perm equals to the old one!\n")
 		return s.report([]topicPerm{})
 	}
+	s.warnIfPermMovesKeys(topic, route, perm, addr)
 	cfg.Perm = perm
 	if err := s.createTopic(addr, cfg); err != nil {
 		return err
