@@ -82,11 +82,11 @@ func New(deps Deps) *Service { return &Service{deps: deps} }
 // Serve handles all three requests.
 func (s *Service) Serve(ctx context.Context, c *remoting.Call, h *protocol.DeadLettersHeader) (*protocol.Empty, error) {
 	code := c.Request().Code
-	body := c.Request().Body
-	if len(body) > 0 && !jsontext.Value(body).IsValid() {
+	request := c.Request().Body
+	if len(request) > 0 && !jsontext.Value(request).IsValid() {
 		return nil, protocol.Errorf(protocol.SystemError, "the body is not valid JSON")
 	}
-	r, err := decodeRequest(code, h.Group, body)
+	r, err := decodeRequest(code, h.Group, request)
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
