@@ -119,7 +119,7 @@ func TestEachChangeNeedsThePermissionOfItsCommand(t *testing.T) {
 		revoked := operator.post("plan", change.form).says(200)
 		allow(change.resource, allBut[change.action])
 		operator.post("plan", change.form).says(403, "no permission")
-		require.NotRegexp(t, "applied|SEND_OK", revoked.confirm().says(200, "no permission").text, change.form)
+		require.NotRegexp(t, "applied|SEND_OK", revoked.confirm().says(403, "no permission").text, change.form)
 		allow(change.resource, change.action)
 		operator.post("plan", change.form).confirm().says(200, applied+"|SEND_OK")
 	}

@@ -229,7 +229,7 @@ func TestNoWayAroundAccessControl(t *testing.T) {
 	tool("updateAcl -s User:viewer -r Topic:orders,Group:billing -a Get,Update -d Allow")
 	plan := s.post("plan", skipAll).says(200)
 	tool("deleteAcl -s User:viewer -r Group:billing")
-	plan.confirm().says(200, "reset: 0 of 2", "no permission")
+	plan.confirm().says(403, "nothing was changed", "no permission")
 	root.post("plan", skipAll).confirm().says(200, "reset: 2 of 2")
 	tool("updateUser -u viewer -p password-3")
 	s.get("").says(401)

@@ -44,7 +44,7 @@ func TestAFIFOTopicWithAnUnorderedGroup(t *testing.T) {
 	s.order("orders", 0, 1)
 	s.commit("pulling", "orders", 0, 0) // a commit beyond the message would be reported as a skip
 	require.True(t, s.pop("billing", "orders"))
-	page := s.await("", "billing.* consumes the FIFO topic orders out of order", "updateSubGroup --keep -o true")
+	page := s.await("", "billing.* consumes the FIFO topic orders out of order", "make the group ordered in its settings")
 	require.Equal(t, 1, strings.Count(page.text, "consumeMessageOrderly=false"), "a group that pulls needs no setting")
 
 	s.awaitRetry("%RETRY%billing_orders")

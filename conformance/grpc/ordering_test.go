@@ -221,9 +221,16 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k := newKeyed(t, local)
 			producers := []sendFunc{k.goProducer(), k.producerOf("java 5.2.0"), k.producerOf("python 5.1.2")}
-			var delay, longest, failed atomic.Int64
-			delay.Store(int64(300 * time.Millisecond))
-			lagging, late := k.consume(k.orderedGroup(), func() time.Duration { return time.Duration(delay.Load()) }), k.orderedGroup()
+			var leastLag, consumed, longest, failed atomic.Int64
+			leastLag.Store(6 * messageGroups)
+			defer leastLag.Store(0)
+			lagging, late := k.consume(k.orderedGroup(), func() time.Duration {
+				for leastLag.Load() > 0 && int64(k.total())-consumed.Load() <= leastLag.Load() {
+					<-time.After(10 * time.Millisecond)
+				}
+				consumed.Add(1)
+				return 0
+			}), k.orderedGroup()
 			for _, p := range producers { // the first send of a client is slow
 				require.NoError(t, k.next(p, keyName(0)))
 			}
@@ -268,7 +275,7 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 			require.Equal(t, drained, k.storedOn(k.other))
 			step("undo the drain", func() { k.admin("drainBroker", "-b", "broker-b", "--undo") })
 			require.Greater(t, k.storedOn(k.other), drained)
-			delay.Store(0)
+			leastLag.Store(0)
 			replaying := k.consume(late, instantly)
 			step("drain", func() {
 				require.Contains(t, k.admin("drainBroker", "-b", "broker-b", "--quietPeriod", "1s"), "can be removed")
