@@ -30,7 +30,7 @@ func TestTheDoctorHasEveryAdviceThatTheConsoleReplaces(t *testing.T) {
 	}
 	for _, a := range consoleAdvice {
 		sentence := strconv.Quote(i18n.English.Text(a.command))
-		require.True(t, strings.Contains(sources.String(), sentence), sentence)
+		require.Positive(t, strings.Count(sources.String(), sentence), sentence)
 	}
 }
 

@@ -323,7 +323,7 @@ func TestDeadLettersThatAGroupConsumesAreNoFinding(t *testing.T) {
 	const topic = "%DLQ%payments"
 	reader := &Group{Online: &protocol.ConsumerConnection{SubscriptionTable: map[string]protocol.SubscriptionData{topic: {SubString: "*"}}}}
 	s := &Snapshot{limits: diagnostics.DefaultThresholds(), topics: map[string]*Topic{topic: {Readers: []*Reading{{Group: reader, Topic: topic, end: 16}}}}}
-	payments := &Group{Name: "payments", Dead: []adminclient.DeadLetters{{Queue: deadletter.Queue{End: 16, Counts: deadletter.Counts{New: 16}}}}}
+	payments := &Group{Name: "payments", Dead: []adminclient.DeadLetters{{End: 16, Counts: deadletter.Counts{New: 16}}}}
 	require.Nil(t, newDeadLetters(s, payments))
 	reader.Oldest = time.Hour
 	require.NotNil(t, newDeadLetters(s, payments))

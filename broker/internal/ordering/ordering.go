@@ -129,7 +129,7 @@ func (s *Service) topic(name string) *topic {
 	if t, ok := s.topics.Load(name); ok {
 		return t
 	}
-	t := &topic{name: strings.Clone(name), sealLock: make(chan struct{}, 1), schedule: schedule{checkedQueues: neverChecked}}
+	t := &topic{name: strings.Clone(name), sealLock: make(chan struct{}, 1), checkedQueues: neverChecked}
 	t.state.Store(&state{})
 	t, _ = s.topics.LoadOrStore(t.name, t)
 	return t
@@ -159,8 +159,8 @@ func (s *Service) update(t *topic, change func(st *state) bool) bool {
 }
 
 // updateFences is update for a change of the Brokers of each fence. It drops the fences that wait for no Broker.
-func (s *Service) updateFences(t *topic, change func(f fence)) bool {
-	return s.update(t, func(st *state) (changed bool) {
+func (s *Service) updateFences(t *topic, change func(f fence)) {
+	s.update(t, func(st *state) (changed bool) {
 		var kept []fence
 		for _, f := range st.Fences {
 			before := f.Brokers

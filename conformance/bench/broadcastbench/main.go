@@ -64,7 +64,7 @@ func measure(c *target.Cluster, clients int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	service := v2.NewMessagingServiceClient(conn)
 	if err := prepare(c, service, clients); err != nil {
 		return nil, err
