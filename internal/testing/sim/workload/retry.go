@@ -46,7 +46,7 @@ func sendBack(c *client, op history.Op, m *message.Message) bool {
 // deadLetters has a gRPC consumer that can never process some messages. The group owes them all the same, so an admin must find
 // them in the dead-letter queue.
 func deadLetters(l *load) {
-	s := history.Subscription{Group: l.topic, Topic: l.topic, Pop: true, Ordered: l.oneIn(2)}
+	s := history.Subscription{Group: l.topic, Topic: l.topic, Pop: true, Ordered: l.oneIn(2), ByKey: true}
 	l.createGRPCGroup(s, 2)
 	l.env.History.Subscribe(s)
 	l.spawn("consumer", receiver{group: l.topic, push: s.Ordered || l.oneIn(2), poisoned: true}.run)
