@@ -214,6 +214,21 @@ func TestTheOrderOfTheQueueIsKept(t *testing.T) {
 	}
 }
 
+func TestASingleWriteQueueRepeatsOtherKeysAfterAFailure(t *testing.T) {
+	f := newKeysFixture(t)
+	require.NoError(t, f.Topics.Put(protocol.NewTopicConfig("K", 2, 1, 6)))
+	f.send("K", "a1", "b1")
+	f.ackAll(f.expect(32, "a1 b1")[1])
+	f.clock.Advance(keysInvisible)
+	f.ackAll(f.expect(32, "a1 b1")...)
+
+	f.SpansBrokers = func(string) bool { return true }
+	f.send("K", "a2", "b2")
+	f.ackAll(f.expect(32, "a2 b2")[1])
+	f.clock.Advance(keysInvisible)
+	f.expect(32, "a2")
+}
+
 func TestAMessageWithoutAKeyKeepsItsPlace(t *testing.T) {
 	f := newKeysFixture(t)
 	f.send("K", "a1", "-1", "-2", "b1")

@@ -38,6 +38,9 @@ func keyOrder(l *load) {
 				h.Perm = protocol.PermRead
 			}
 			if !c.quiet.Load() {
+				if h.WriteQueueNums == 1 {
+					l.singleQueue.Store(l.env.Brokers[i], true)
+				}
 				r := c.call(l.Master(l.env.Brokers[i]), protocol.NewRequest(protocol.UpdateAndCreateTopic, h))
 				l.env.History.Notef("%s has %d write queues on %s, with permission %d: error %v", l.topic, h.WriteQueueNums, l.env.Brokers[i], h.Perm, r.err())
 			}

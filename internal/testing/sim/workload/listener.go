@@ -104,7 +104,7 @@ func (r receiver) listen(c *client, batch []*held) {
 	case ordered:
 		failed := map[sequence]bool{}
 		for _, h := range batch {
-			s := sequence{h.Queue, h.Key}
+			s := c.sequenceOf(&h.Op)
 			failed[s] = failed[s] || c.misbehaves(25) || c.failsKey(&h.Op) || !c.acknowledge(h).ok()
 		}
 	default:

@@ -34,6 +34,10 @@ type load struct {
 	processes []*process
 	idleUntil atomic.Int64
 	err       error // the first failure of the setup
+
+	// singleQueue has the names of the Brokers on which the topic has had one write queue. None is removed, because a failover
+	// can undo a later change.
+	singleQueue sync.Map
 }
 
 func (c *Clients) newLoad(name string) *load {

@@ -22,12 +22,12 @@ func popOrdered(l *load) {
 	l.produce(600*time.Millisecond, sendPlain)
 }
 
-// processInOrder acknowledges the messages of each queue and key up to the first failure. The rest stay invisible.
+// processInOrder acknowledges the messages of each sequence up to the first failure. The rest stay invisible.
 // The second message fails most often, which leaves a partly acknowledged pop.
 func (c *client) processInOrder(all []*popped) {
 	failed := map[sequence]bool{}
 	for i, p := range all {
-		s := sequence{p.Queue, p.Key}
+		s := c.sequenceOf(&p.Op)
 		failed[s] = failed[s] || c.misbehaves(25) || (i == 1 && c.misbehaves(3)) || c.failsKey(&p.Op) || !c.ack(p)
 	}
 }
@@ -36,6 +36,15 @@ func (c *client) processInOrder(all []*popped) {
 type sequence struct {
 	queue history.Queue
 	key   string
+}
+
+// sequenceOf returns a delivery's message group within its queue, or the whole queue if that may be the topic's only one. The Broker
+// then locks the queue, and repeats all messages after a failed one, even acknowledged ones of other message groups.
+func (l *load) sequenceOf(delivery *history.Op) sequence {
+	if _, single := l.singleQueue.Load(delivery.Queue.Broker); single {
+		return sequence{queue: delivery.Queue}
+	}
+	return sequence{delivery.Queue, delivery.Key}
 }
 
 // failsKey makes one message group fail often, so that the others get far ahead of the committed offset.

@@ -58,6 +58,11 @@ func crossCluster(l *load) {
 	s.Ordered = s.Pop && l.oneIn(3)
 	l.subscribe(s) // the route creates the group in the remote cluster
 	for _, r := range regions {
+		if len(r.queues) == len(r.env.Brokers) {
+			for _, broker := range r.env.Brokers {
+				r.singleQueue.Store(broker, true)
+			}
+		}
 		r.produce(800*time.Millisecond, func(c *client) {
 			m := c.newMessageFor(pick(c.random, r.queues...))
 			m.Tag = pick(c.random, "a", "a", "b")
