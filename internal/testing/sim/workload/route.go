@@ -55,7 +55,7 @@ func crossCluster(l *load) {
 	regions := [2]region{main, remoteRegion(l)}
 	s := history.Subscription{CrossCluster: true, Tag: pick(l.random, "", "", "a")}
 	s.Pop = l.consumers.sdk.grpc || (l.consumers.sdk.pops && l.env.History.Mode != history.ActingMaster && l.oneIn(2))
-	s.Ordered = s.Pop && l.oneIn(3)
+	s.Ordered, s.ByKey = s.Pop && l.oneIn(3), true
 	l.subscribe(s) // the route creates the group in the remote cluster
 	for _, r := range regions {
 		if len(r.queues) == len(r.env.Brokers) {
