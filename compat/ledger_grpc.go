@@ -76,7 +76,8 @@ var grpcLedger = []Entry{
 	{"order-fence", "grpc", Deliberate,
 		"After a change of such a topic's write queues, ordered pops and orderly push consumers get later messages only when their group has " +
 			"committed all earlier ones on all Brokers, or the additional command mqadmin releaseBroker has released a Broker that is down. An update " +
-			"of the topic does not lower readQueueNums below the queues that are in use or unconsumed. Apache RocketMQ applies a change at once.",
+			"of the topic does not lower readQueueNums below the queues that are in use or unconsumed. Apache RocketMQ applies a change at once. " +
+			"mqadmin prints a warning to standard error before a change that would reorder the messages of remoting producers.",
 		"The new queue of a message group would overtake its old one.", nil},
 	{"proxy-order-conf", "grpc", Deliberate,
 		"A topic's orderConf also applies to a Proxy in local mode, and is in the routes of the remoting port. A Broker in it that has no " +

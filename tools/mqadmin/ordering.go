@@ -138,7 +138,7 @@ func (s *session) warnIfQueuesMove(topic string, configs map[string]*protocol.To
 
 // warnIfPermMovesKeys precedes a change of a topic's permission on some masters.
 func (s *session) warnIfPermMovesKeys(topic string, route *protocol.TopicRoute, perm int32, masters ...string) {
-	if slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
+	if len(route.QueueDatas) > 1 && slices.ContainsFunc(route.QueueDatas, func(q protocol.QueueData) bool {
 		return isWritable(q.Perm, q.WriteQueueNums) != isWritable(perm, q.WriteQueueNums) &&
 			slices.ContainsFunc(masters, func(addr string) bool { return masterOf(route, addr) == q.BrokerName })
 	}) {
@@ -155,7 +155,8 @@ func (s *session) warnIfBrokerMovesKeys(broker string) {
 	}
 	risks := s.orderRisks("", slices.Collect(maps.Values(inCluster(info, clusterOf(info, broker)).BrokerAddrTable)))
 	maps.DeleteFunc(risks, func(topic string, _ []string) bool {
-		return !slices.ContainsFunc(s.routeOrEmpty(topic).BrokerDatas, func(b protocol.BrokerData) bool { return b.BrokerName == broker })
+		holders := s.routeOrEmpty(topic).BrokerDatas // with a single Broker, the keys have nowhere to move
+		return len(holders) < 2 || !slices.ContainsFunc(holders, func(b protocol.BrokerData) bool { return b.BrokerName == broker })
 	})
 	s.warnOfReordering(risks)
 }
