@@ -54,7 +54,8 @@ func TestAllPagesAgreeOnTheStateOfEachDeadLetter(t *testing.T) {
 	s.await("trace?group=billing&key=order-0", "it is in the dead-letter queue .* redrive it")
 	s.await("trace?group=billing&key=order-4", "a dead letter, which was discarded")
 	s.await("trace?group=billing&key=order-1", "moved to the dead-letter queue .* redriven .* next in the queue")
-	commit := adminclient.Request(protocol.UpdateConsumerOffset, protocol.UpdateConsumerOffsetHeader{ConsumerGroup: "billing", Topic: "%RETRY%billing", CommitOffset: 2})
+	commit := adminclient.Request(protocol.UpdateConsumerOffset,
+		protocol.UpdateConsumerOffsetHeader{ConsumerGroup: "billing", Topic: "%RETRY%billing", CommitOffset: 2})
 	commit.SetField(protocol.ExtPassedOn, "true") // without a pull, it would otherwise count as a reset
 	s.must(s.admin.CallBroker(s.broker, commit))
 	s.await("trace?group=billing&key=order-1", "now billing Consumed")

@@ -148,7 +148,7 @@ var rejectionFaults = []fault{
 		s.withACL()
 		s.keepCalling(s.master, protocol.HeartBeat, "", `{"clientID":"app"}`)
 	}},
-	{name: "a consumer commits for a deleted group", want: "requests-rejected/GROUP/commit/no-group", level: warning, says: "Create the group", inject: func(s *scene) {
+	{name: "a commit for a deleted group", want: "requests-rejected/GROUP/commit/no-group", level: warning, says: "Create the group", inject: func(s *scene) {
 		s.keepCalling(s.master, protocol.UpdateConsumerOffset, "consumerGroup=GROUP topic=TOPIC queueId=0 commitOffset=1", "")
 	}},
 	{name: "a client sends an unsupported request", want: "requests-rejected/broker-a/UNKNOWN/unsupported", level: warning, says: "4711", inject: func(s *scene) {
