@@ -265,6 +265,7 @@ func TestMessageGroupsKeepTheirOrderAcrossChanges(t *testing.T) {
 				require.NoError(t, k.other.Start())
 			})
 			require.Greater(t, k.total()-len(lagging.bodies()), messageGroups, "the group must lag")
+			leastLag.Store(1 << 30) // so that the first drain cannot finish
 			var drained int64
 			step("start a drain", func() {
 				out, err := k.tryAdmin("drainBroker", "-b", "broker-b", "--quietPeriod", "1s", "--timeout", "5s")
