@@ -16,9 +16,9 @@ groups:
         expr: rocketmq_consumer_lag_messages{is_system="false"} > 0 unless on (cluster, node_id, consumer_group) rocketmq_consumer_connections
         for: 10m
       - alert: DeadLetters # ends early when all are redriven or discarded
-        expr: increase(rocketmq_send_to_dlq_messages_total[10m]) > 0 unless on (cluster, node_id, consumer_group) rocketd_dead_letters{state="new"} == 0
+        expr: increase(rocketmq_send_to_dlq_messages_total[10m]) > 0 unless on (cluster, node_id, consumer_group) rocketd_dead_letters{letter_state="new"} == 0
       - alert: DeadLettersAreNotHandled # leave out the groups whose dead-letter topic you consume
-        expr: rocketd_dead_letters{state="new"} > 0
+        expr: rocketd_dead_letters{letter_state="new"} > 0
         for: 1h
       - alert: MessagesDiscarded # a series appears with its first discard, which increase() misses
         expr: increase(rocketd_discarded_messages_total{intended="false"}[10m]) > 0 or (rocketd_discarded_messages_total{intended="false"} > 0 unless rocketd_discarded_messages_total offset 10m)

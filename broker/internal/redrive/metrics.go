@@ -16,7 +16,7 @@ var (
 	// Metrics declares what Collect exports.
 	Metrics     metrics.Table
 	deadLetters = Metrics.Row("rocketd_dead_letters",
-		"Messages in a group's dead-letter queue, by state: new, redriven or discarded. Only the master exports it.", "consumer_group", "state")
+		"Messages in a group's dead-letter queue, by state: new, redriven or discarded. Only the master exports it.", "consumer_group", "letter_state")
 )
 
 // Collect exports the counts of all groups that have a dead-letter topic, unless their states await repair.

@@ -97,14 +97,14 @@ tests:
     interval: 1m
     input_series:
       - {series: 'rocketmq_send_to_dlq_messages_total{topic="Orders", consumer_group="billing"}', values: 0x5 1x70}
-      - {series: 'rocketd_dead_letters{consumer_group="billing", state="new"}', values: 0x5 1x1 0x70}
-      - {series: 'rocketd_dead_letters{consumer_group="shipping", state="new"}', values: 7x75}
+      - {series: 'rocketd_dead_letters{consumer_group="billing", letter_state="new"}', values: 0x5 1x1 0x70}
+      - {series: 'rocketd_dead_letters{consumer_group="shipping", letter_state="new"}', values: 7x75}
     alert_rule_test:
       - {eval_time: 9m, alertname: DeadLetters}
       - eval_time: 70m
         alertname: DeadLettersAreNotHandled
         exp_alerts:
-          - exp_labels: {consumer_group: shipping, state: new}
+          - exp_labels: {consumer_group: shipping, letter_state: new}
 
   - name: the first discarded message of a group
     interval: 1m

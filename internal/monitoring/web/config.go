@@ -115,7 +115,7 @@ func (c *ExporterConfig) addr(own string) string {
 // reservedLabels are the label names of built-in metrics. As in Java, metricsLabel cannot override them.
 var reservedLabels = strings.Fields("cluster node_type node_id otel_scope_name topic consumer_group message_type is_system is_retry processor language version " +
 	"consume_mode protocol_type request_code response_code result is_long_polling invocation_status storage_type storage_medium timer_bound_s " +
-	"revive_message_type put_status queue_id lane slave port limit rule reason cause intended file_kind le quantile")
+	"revive_message_type put_status queue_id lane slave port limit rule reason cause intended file_kind letter_state le quantile")
 
 // Labels returns the labels common to all metrics of a server: cluster, node type, node ID and the pairs of
 // metricsLabel. Like Java, it skips malformed pairs and replaces invalid characters in label names with '_'.
