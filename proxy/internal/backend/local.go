@@ -135,11 +135,11 @@ func (l *Local) Group(ctx context.Context, name string, brokers ...string) (*pro
 		return l.remote.Group(ctx, name, brokers...)
 	}
 	isMaster := l.broker.IsMaster()
-	if group, ok := l.broker.Group(name); ok {
+	if group, ok := l.broker.Group(name); ok && (isMaster || group.ConsumeMessageOrderly || l.hasTopicsOf(ctx)) {
 		return group, nil
 	}
-	// A slave lacks groups while it catches up or cannot open its store. With the defaults it would pop an ordered group's
-	// messages as unordered, and their retries would go to a topic that the group never reads.
+	// A slave lacks groups while it catches up or cannot open its store, and those that it creates before it has their topics are
+	// unordered. With these it would pop an ordered group's messages out of order.
 	if !isMaster {
 		if group, err := l.remote.Group(ctx, name, l.broker.Name()); err == nil {
 			return group, nil
@@ -150,6 +150,15 @@ func (l *Local) Group(ctx context.Context, name string, brokers ...string) (*pro
 	topics, _ := groupTopics(ctx)
 	group.ConsumeMessageOrderly = attribute.NeedsOrder(topics, l.broker.Topic)
 	return group, nil
+}
+
+// hasTopicsOf reports whether this Broker has a topic of the consumer, or the call names none.
+func (l *Local) hasTopicsOf(ctx context.Context) bool {
+	topics, _ := groupTopics(ctx)
+	return len(topics) == 0 || slices.ContainsFunc(topics, func(name string) bool {
+		_, ok := l.broker.Topic(name)
+		return ok
+	})
 }
 
 // Place is one Broker in a topic route, with the hosts of its master and then its slaves.

@@ -40,6 +40,15 @@ func (b fakeBroker) Handle(context.Context, remoting.Peer, *protocol.Command) (*
 
 func (b fakeBroker) Group(string) (*protocol.GroupConfig, bool) { return nil, false }
 
+// emptySlave has a new disk: no topics, and only the groups that its own clients have created.
+type emptySlave struct{ fakeBroker }
+
+func (emptySlave) Topic(string) (*protocol.TopicConfig, bool) { return nil, false }
+
+func (emptySlave) Group(name string) (*protocol.GroupConfig, bool) {
+	return protocol.NewGroupConfig(name), true
+}
+
 func newLocal(t *testing.T, b fakeBroker, nameServers ...string) *Local {
 	l := NewLocal(b, configFor(nameServers...))
 	t.Cleanup(func() { _ = l.Close() })
@@ -77,6 +86,12 @@ func TestASlaveQueriesItsMasterForAGroupThatItLacks(t *testing.T) {
 	group, err := slave.Group(t.Context(), "billing")
 	require.NoError(t, err)
 	require.True(t, group.ConsumeMessageOrderly)
+
+	empty := NewLocal(emptySlave{fakeBroker{name: "broker-a"}}, configFor(srv.NamesrvAddr()))
+	t.Cleanup(func() { _ = empty.Close() })
+	group, err = empty.Group(WithGroupTopics(t.Context(), "orders"), "billing")
+	require.NoError(t, err)
+	require.True(t, group.ConsumeMessageOrderly, "the slave has created the group itself, without knowing its topic")
 
 	_, err = newLocal(t, fakeBroker{name: "broker-a"}).Group(t.Context(), "billing")
 	require.Error(t, err, "without a master the configuration is unknown")
