@@ -12,7 +12,8 @@ import (
 
 func forgetSlaveCommand() *command {
 	return &command{
-		name: "forgetSlave", class: "ForgetSlaveSubCommand", text: "Let a SYNC_MASTER whose slave was removed acknowledge sends alone.", run: forgetSlave,
+		name: "forgetSlave", class: "ForgetSlaveSubCommand", run: forgetSlave, strict: true,
+		text:    "Let a SYNC_MASTER whose slave was removed acknowledge sends alone.",
 		options: []option{{short: "b", long: "brokerAddr", arg: true, required: true, text: "The master's address"}},
 	}
 }

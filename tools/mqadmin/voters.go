@@ -26,7 +26,7 @@ const (
 
 func votersCommand() *command {
 	return &command{
-		name: "voters", class: "VotersSubCommand", text: "List, add, remove or replace election voters or controllers.", run: voters,
+		name: "voters", class: "VotersSubCommand", text: "List, add, remove or replace election voters or controllers.", run: voters, strict: true,
 		options: []option{
 			{short: "a", long: "controllerAddress", arg: true, required: true, text: "The address of a controller, or of a Broker with electionVoters"},
 			{short: "ad", long: "add", arg: true, text: "Add a member, as in 4@10.0.0.4:10913 or n3-10.0.0.4:9878, and wait until it votes"},

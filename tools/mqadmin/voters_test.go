@@ -62,8 +62,9 @@ func TestVotersReplacesAController(t *testing.T) {
 		require.Regexp(t, `^Added n4-10.0.0.4:9878\. .*\nRemoved n1\. .*\n#ID +#Address +#Role +#InSync +#Status\n(n[234] +10.0.0.[234]:9878 +(leader|voter) +- +ok\n){3}$`, out)
 
 		// n5 never starts, so it stands for a member that is down.
-		_, errs, _ = runTool(t, network.Dial, "voters", "-a", "10.0.0.2:9878", "--wait", "3", "--add", "n5-10.0.0.5:9878")
+		_, errs, code = runTool(t, network.Dial, "voters", "-a", "10.0.0.2:9878", "--wait", "3", "--add", "n5-10.0.0.5:9878")
 		require.Contains(t, errs, "still a non-voter")
+		require.Equal(t, 1, code, "a failure counts without --strict")
 		_, errs, _ = runTool(t, network.Dial, "voters", "-a", "10.0.0.2:9878", "--wait", "3", "--add", "n6-10.0.0.6:9878", "--remove", "n5")
 		require.Contains(t, errs, "n5 was down, and was removed first")
 	})
