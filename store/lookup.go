@@ -143,12 +143,9 @@ func (s *Store) OffsetByTime(topic string, queueID int32, tsMs int64, upper bool
 		return 0, nil
 	}
 	sinceMs := tsMs
-	if upper {
-		sinceMs = min(tsMs, math.MaxInt64-1) + 1
-	}
 	windowAt := func(sinceMs int64) timeWindow { return s.steps.window(sinceMs, s.nowMs()) }
 	if upper {
-		windowAt = s.steps.lastWindow
+		sinceMs, windowAt = min(tsMs, math.MaxInt64-1)+1, s.steps.lastWindow
 	}
 	window := windowAt(sinceMs)
 	later := func(u cqEntry) bool {
