@@ -49,7 +49,7 @@ var suites = []*suite{
 		{"lite", text{"Lite topics", "Lite 主题"}, liteTopics, clusterProxy, liteMessages}, // Java has them only in cluster mode
 		{"reply", text{"Request-reply", "请求-应答"}, requestReply, usualPath, requestAndReply("done")},
 		{"reply-empty", text{"Reply without a body", "没有消息体的应答"}, emptyReplies, usualPath, requestAndReply("")},
-		{"broadcast", text{"Broadcasting", "广播消费"}, remotingProtocol, usualPath, broadcasting},
+		{"broadcast", text{"Broadcasting over remoting", "Remoting 广播消费"}, remotingProtocol, usualPath, broadcasting},
 		{"tags", text{"Tag filter", "Tag 过滤"}, 0, usualPath, tagFilter},
 		{"sql", text{"SQL92 filter", "SQL92 过滤"}, sqlFilters, usualPath, sqlFilter},
 		{"retry", text{"Retry", "重试"}, 0, usualPath, retry("push")},
