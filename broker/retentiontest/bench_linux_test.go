@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// bench_linux_test.go: the cost of the archive. Each benchmark compares with a baseline from the same run. Their methods and
-// results are in docs/reference/component-benchmarks.md.
+// bench_linux_test.go: the cost of the archive. Each benchmark compares with a baseline from the same run. Their methods
+// are in docs/internals/testing/benchmark-method.md.
 
 package retentiontest
 

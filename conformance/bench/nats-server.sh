@@ -9,5 +9,5 @@ die() {
 . "$home/bin/build.sh"
 have_go
 go_caches
-nats_version=v2.15.3 # the release that docs/reference/component-benchmarks.md compares with
+nats_version=v2.15.3
 tool github.com/nats-io/nats-server/v2 "$nats_version" || die "Cannot install nats-server $nats_version."

@@ -194,7 +194,7 @@ func longestLookupDuring(a *Archive, work func()) time.Duration {
 var largeDir = flag.String("archive.dir", "", "the directory into which BenchmarkWriteLargeArchive writes 2 GB")
 
 // BenchmarkWriteLargeArchive writes 100,000 objects with one message of each of 128 queues. A Broker that is restored from them
-// shows the memory use of the whole process (docs/reference/component-benchmarks.md).
+// shows the memory use of the whole process (docs/internals/testing/benchmark-method.md).
 func BenchmarkWriteLargeArchive(b *testing.B) {
 	if *largeDir == "" {
 		b.Skip("needs -archive.dir")

@@ -17,9 +17,8 @@ import (
 
 // curve describes how the Broker's performance depends on one parameter.
 type curve struct {
-	file    string // base name of the SVG file
-	text    string // caption above the chart
-	axis    string // label of the x axis
+	name    string
+	axis    string // what the points count
 	points  []int
 	prepare func(step) []string // unmeasured load that runs before each point; may be nil
 	pause   time.Duration       // pause after prepare
@@ -40,7 +39,7 @@ type series struct {
 	metrics map[string][]rounds.Values // metric title -> values at each point
 }
 
-// metrics are the values that are plotted for each result.
+// metrics are the values that are printed for each result.
 var metrics = []struct {
 	title string
 	of    func(*bench.Result) float64
@@ -59,23 +58,19 @@ const (
 
 var curves = []*curve{
 	{
-		file: "connections", axis: "connections", points: []int{1, 10, 100, 500, 2000},
-		text:   "Connections, each with one send in flight:",
+		name: "connections", axis: "connections", points: []int{1, 10, 100, 500, 2000},
 		series: []*series{sends(func(x int) []string { return []string{"-c", strconv.Itoa(x), "-w", "1"} })},
 	},
 	{
-		file: "in-flight", axis: "sends in flight", points: []int{1, 4, 16, 64, 256, 1000},
-		text:   "Sends in flight on one connection:",
+		name: "in-flight", axis: "sends in flight", points: []int{1, 4, 16, 64, 256, 1000},
 		series: []*series{sends(func(x int) []string { return []string{"-c", "1", "-w", strconv.Itoa(x)} })},
 	},
 	{
-		file: "body", axis: "body size, bytes", points: []int{100, 1 << 10, 10 << 10, 100 << 10, 1 << 20},
-		text:   "Body size, with 4 x 4 in flight:",
+		name: "body", axis: "body size, bytes", points: []int{100, 1 << 10, 10 << 10, 100 << 10, 1 << 20},
 		series: []*series{sends(func(x int) []string { return []string{"-w", "4", "-s", strconv.Itoa(x)} })},
 	},
 	{
-		file: "topics", axis: "topics of 8 queues", points: []int{1, 10, 100, 1000, 10_000},
-		text: "Round-robin sends to many topics (25 s per point from 1,000 topics):",
+		name: "topics", axis: "topics of 8 queues", points: []int{1, 10, 100, 1000, 10_000},
 		prepare: func(p step) []string {
 			if p.round > 0 {
 				return nil
@@ -94,8 +89,7 @@ var curves = []*curve{
 		goal: flatCost,
 	},
 	{
-		file: "backlog", axis: fmt.Sprintf("backlog, x %d messages", backlogUnit), points: []int{1, 2, 5, 10},
-		text: "Pulling a backlog, and sends to another topic while the backlog exists:",
+		name: "backlog", axis: fmt.Sprintf("backlog, x %d messages", backlogUnit), points: []int{1, 2, 5, 10},
 		prepare: func(p step) []string {
 			return []string{"batch", "-t", backlogTopic(p), "-n", strconv.Itoa((p.x - p.before) * backlogUnit)}
 		},
@@ -166,19 +160,4 @@ func label(x int) string {
 		return fmt.Sprintf("%dk", x/1000)
 	}
 	return strconv.Itoa(x)
-}
-
-func (c *curve) drawing() *drawing {
-	d := &drawing{axis: c.axis}
-	for _, x := range c.points {
-		d.xs, d.labels = append(d.xs, float64(x)), append(d.labels, label(x))
-	}
-	for _, f := range metrics {
-		p := panel{title: f.title}
-		for _, s := range c.series {
-			p.lines = append(p.lines, line{s.name, s.metrics[f.title]})
-		}
-		d.panels = append(d.panels, p)
-	}
-	return d
 }

@@ -1,16 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package curves measures how the Broker's throughput, latency and CPU time scale with one parameter at a time:
-// connections, sends in flight, message size, topics and backlog. It writes the charts to docs/reference/benchmarks and their
-// captions to docs/reference/benchmarks.md. `make bench-curves` runs it.
+// connections, sends in flight, message size, topics and backlog. `make bench-curves` runs it.
 package curves
 
 import (
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"rocketd/cmd/mqtools/bench"
@@ -30,49 +26,25 @@ var (
 func Main() {
 	flag.IntVar(&count, "rounds", 3, "number of measured rounds")
 	flag.DurationVar(&duration, "d", 2*time.Second, "duration of each point")
-	flag.StringVar(&only, "only", "", "comma-separated curves to measure without updating the page: connections, in-flight, body, topics, backlog; empty: all")
-	benchrun.Main(benchrun.MainPage, run)
+	flag.StringVar(&only, "only", "", "comma-separated curves to measure: connections, in-flight, body, topics, backlog; empty: all")
+	benchrun.Main("", run)
 }
 
 func run() error {
-	text := fmt.Sprintf("Each point is the median of %d measurements of %s.\n", count, rounds.Seconds(duration))
-	if count == 1 {
-		text = fmt.Sprintf("Each point is one measurement of %s.\n", rounds.Seconds(duration))
-	}
 	for _, c := range curves {
-		if !benchrun.Selected(only, c.file) {
+		if !benchrun.Selected(only, c.name) {
 			continue
 		}
 		began := time.Now()
 		if err := benchrun.WithCluster(target.Options{Broker: benchrun.AsyncFlush(nil)}, c.measure); err != nil {
-			return fmt.Errorf("%s: %w", c.file, err)
+			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		fmt.Printf("%s: %.0f s\n%s", c.file, time.Since(began).Seconds(), c.table())
-		text += fmt.Sprintf("\n%s\n\n![%s](%s/%s.svg)\n", c.text, c.axis, folder(), c.file)
+		fmt.Printf("%s: %.0f s\n%s", c.name, time.Since(began).Seconds(), c.table())
 		if c.goal != nil {
 			fmt.Println(c.goal(c))
 		}
-		if benchrun.Page != "" && only == "" {
-			if err := c.save(); err != nil {
-				return err
-			}
-		}
 	}
-	if only != "" {
-		return nil
-	}
-	return benchrun.Publish("bench-curves", text)
-}
-
-// folder returns the directory of the charts, relative to the page.
-func folder() string { return strings.TrimSuffix(filepath.Base(benchrun.Page), ".md") }
-
-func (c *curve) save() error {
-	name := filepath.Join(filepath.Dir(benchrun.Page), folder(), c.file+".svg")
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(name, []byte(c.drawing().svg()), 0o644)
+	return nil
 }
 
 // measure runs all points in each round, on a Broker that is started for this curve.

@@ -15,8 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"rocketd/conformance/bench/benchrun"
 )
 
 // startClientPod starts the pod that lends its network to the clients.
@@ -66,20 +64,15 @@ func measureKubernetes() (err error) {
 	if err := k.run("cluster", startClientPod); err != nil {
 		return err
 	}
-	tables, failures := make([]string, len(selected)), make([]error, len(selected))
+	failures := make([]error, len(selected))
 	var running sync.WaitGroup
 	for i, s := range selected {
-		running.Go(func() { tables[i], failures[i] = k.measure(s) })
+		running.Go(func() { failures[i] = k.measure(s) })
 		if !parallel {
 			running.Wait()
 		}
 	}
 	running.Wait()
-	for i, s := range selected {
-		if failures[i] == nil && s.isComplete() {
-			failures[i] = benchrun.Publish("kubernetes FAILOVERBENCH=-modes="+s.name, tables[i])
-		}
-	}
 	return errors.Join(failures...)
 }
 

@@ -77,15 +77,10 @@ func selectScenarios(names, steps string) (selected []scenario, err error) {
 	return selected, nil
 }
 
-// isComplete reports whether all steps of the scenario are selected.
-func (s scenario) isComplete() bool {
-	return slices.ContainsFunc(scenarios, func(whole scenario) bool { return slices.Equal(whole.steps, s.steps) })
-}
-
-// measure runs a scenario, and returns its table. It continues after a failed step.
-func (k *kubernetes) measure(s scenario) (table string, err error) {
+// measure runs a scenario, and prints its table. It continues after a failed step.
+func (k *kubernetes) measure(s scenario) (err error) {
 	if err := k.runStep(s.name, "set_up_"+s.name); err != nil {
-		return "", err
+		return err
 	}
 	clients, err := k.startClients(s)
 	defer func() {
@@ -96,7 +91,7 @@ func (k *kubernetes) measure(s scenario) (table string, err error) {
 		}
 	}()
 	if err != nil {
-		return "", err
+		return err
 	}
 	time.Sleep(observeFor) // so that the consumers have sent heartbeats to all Brokers
 	header := []string{"Step"}
@@ -104,8 +99,7 @@ func (k *kubernetes) measure(s scenario) (table string, err error) {
 		header = append(header, c.name)
 		c.reset()
 	}
-	table = rounds.Header(header...)
-	fmt.Print(table)
+	fmt.Print(rounds.Header(header...))
 	for _, st := range s.steps {
 		cells := []string{st.name}
 		if failure := k.runStep(s.name, st.function); failure != nil {
@@ -120,10 +114,9 @@ func (k *kubernetes) measure(s scenario) (table string, err error) {
 				err = errors.Join(err, fmt.Errorf("%s, %s: %s", st.name, c.name, seen))
 			}
 		}
-		table += rounds.Row(cells...)
 		fmt.Print(rounds.Row(cells...))
 	}
-	return table, err
+	return err
 }
 
 func (k *kubernetes) startClients(s scenario) (all []*client, err error) {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package natsbench compares rocketd with NATS JetStream on acknowledged sends and on reading them back. The servers
-// take turns in each round. It updates docs/reference/component-benchmarks.md.
-// `make bench-nats` runs it.
+// take turns in each round. `make bench-nats` runs it.
 package natsbench
 
 import (
@@ -30,7 +29,7 @@ func Main() {
 	flag.StringVar(&program, "nats", "", "path of the NATS server; empty: conformance/bench/nats-server.sh builds it")
 	flag.IntVar(&count, "rounds", 3, "number of measured rounds")
 	flag.IntVar(&messages, "n", 200_000, "messages that each side stores and reads in a round")
-	benchrun.Main(benchrun.ComponentPage, run)
+	benchrun.Main("", run)
 }
 
 // result holds the measurements of one load.
@@ -54,16 +53,15 @@ var loads = [...]struct {
 }
 
 var metrics = []struct {
-	name   string
-	of     func(*result) float64
-	onPage bool
+	name string
+	of   func(*result) float64
 }{
-	{"messages/s", func(r *result) float64 { return r.PerSecond }, true},
-	{"server CPU per message, µs", func(r *result) float64 { return r.CPUMicros }, true},
-	{"load generator's CPU per message, µs", func(r *result) float64 { return float64(r.loadCPU.Microseconds()) / float64(r.Messages) }, false},
-	{"p50 ms", func(r *result) float64 { return r.P50Ms }, false},
-	{"p99 ms", func(r *result) float64 { return r.P99Ms }, true},
-	{"RSS without mapped files, MB", func(r *result) float64 { return r.RSSAnonMB }, true},
+	{"messages/s", func(r *result) float64 { return r.PerSecond }},
+	{"server CPU per message, µs", func(r *result) float64 { return r.CPUMicros }},
+	{"load generator's CPU per message, µs", func(r *result) float64 { return float64(r.loadCPU.Microseconds()) / float64(r.Messages) }},
+	{"p50 ms", func(r *result) float64 { return r.P50Ms }},
+	{"p99 ms", func(r *result) float64 { return r.P99Ms }},
+	{"RSS without mapped files, MB", func(r *result) float64 { return r.RSSAnonMB }},
 }
 
 // layouts are the ways to model a topic of 8 queues in NATS. Neither is faster in both loads, so each gets a server.
@@ -113,7 +111,7 @@ func compare(c *target.Cluster) (err error) {
 		}
 	}
 	fmt.Print(details(sides))
-	return benchrun.Publish("bench-nats", summary(sides))
+	return nil
 }
 
 func (s *side) pids() []int { return []int{s.pid} }
@@ -157,25 +155,6 @@ func (t rocketdTopic) measure(args ...string) (*result, error) {
 		return nil, err
 	}
 	return &result{r, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()}, nil
-}
-
-// summary formats the main metrics for the page, relative to rocketd, which is the first side. The page has rocketd's
-// own figures in another table.
-func summary(sides []*side) string {
-	text := fmt.Sprintf("Medians of %d rounds of %s messages, relative to rocketd in the same run (rocketd = 1).\n\n", count, rounds.Count(messages)) +
-		rounds.Header("Load", "Server", "Messages/s", "CPU per message", "p99", "Memory")
-	for i, l := range loads {
-		for _, s := range sides[1:] {
-			cells := []string{l.name, s.name}
-			for _, m := range metrics {
-				if m.onPage {
-					cells = append(cells, rounds.RoundedRatio(values(s.results[i], m.of).Median(), values(sides[0].results[i], m.of).Median()))
-				}
-			}
-			text += rounds.Row(cells...)
-		}
-	}
-	return text
 }
 
 // details formats a table with the spread for each load. sides holds rocketd, then one entry per layout.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package sqlbench compares the single-threaded throughput of the SQL92 filters of rocketd and Apache RocketMQ on the
-// same messages. It updates docs/reference/component-benchmarks.md. `make bench-sql` runs it.
+// same messages. `make bench-sql` runs it.
 package sqlbench
 
 import (
@@ -34,7 +34,7 @@ func Main() {
 	flag.DurationVar(&warmUp, "warm", 3*time.Second, "warm-up before each measurement of Java")
 	flag.DurationVar(&measured, "time", time.Second, "length of each measurement")
 	flag.StringVar(&program, "java", "conformance/bench/sqlbench/Warm.java", "source file of the Java benchmark")
-	benchrun.Main(benchrun.ComponentPage, measure)
+	benchrun.Main("", measure)
 }
 
 var expressions = []string{
@@ -88,8 +88,8 @@ func measure() error {
 			rounds.PrintRound(round, text, "rocketd: "+rounds.Figure(all[i].ours[round])+"/s", "Java: "+rounds.Figure(java[i][0])+"/s")
 		}
 	}
-	fmt.Print(markdown(all, allocs, rounds.Values.Spread))
-	return benchrun.Publish("bench-sql", markdown(all, allocs, rounds.Values.String))
+	fmt.Print(markdown(all, allocs))
+	return nil
 }
 
 func perSecond(pass func(), size int) float64 {
@@ -133,11 +133,11 @@ func measureJava(lib string, texts [][]byte) (results [][2]float64, err error) {
 	return results, nil
 }
 
-func markdown(all []rates, allocs []float64, format func(rounds.Values) string) string {
+func markdown(all []rates, allocs []float64) string {
 	text := fmt.Sprintf("Millions of evaluations per second on one thread, medians of %d rounds. Java has a warm-up of %v.\n\n", count, rounds.Seconds(warmUp)) +
 		rounds.Header("Expression", "rocketd", "Allocations", "Java", "Java, pre-parsed")
 	for i, r := range all {
-		text += rounds.Row("`"+expressions[i]+"`", format(millions(r.ours)), rounds.Figure(allocs[i]), format(millions(r.java)), format(millions(r.preParsed)))
+		text += rounds.Row("`"+expressions[i]+"`", millions(r.ours).Spread(), rounds.Figure(allocs[i]), millions(r.java).Spread(), millions(r.preParsed).Spread())
 	}
 	return text
 }

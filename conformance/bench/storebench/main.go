@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package storebench compares the store with baselines: appends with plain file writes, synchronous flush with a bare
-// fsync, and sends during a metadata save or a cold read with undisturbed sends. It updates
-// docs/reference/component-benchmarks.md. `make bench-store` runs it.
+// fsync, and sends during a metadata save or a cold read with undisturbed sends.
+// `make bench-store` runs it.
 package storebench
 
 import (
@@ -33,10 +33,10 @@ func Main() {
 	flag.DurationVar(&sendFor, "send", 5*time.Second, "offsets: duration of each measurement")
 	flag.IntVar(&coldMiB, "cold", 4096, "MiB of message bodies to read cold")
 	flag.StringVar(&profiles, "cpuprofile", "", "file for a profile of append and sync, which run in this process")
-	benchrun.Main(benchrun.ComponentPage, runWithProfile)
+	benchrun.Main("", runWithProfile)
 }
 
-// row is one measurement and its baseline. Its goal, a target for their ratio, is printed but not written to the page.
+// row is one measurement and its baseline. Its goal is a target for their ratio.
 type row struct {
 	name, unit  string
 	goal        string
@@ -65,7 +65,6 @@ func runWithProfile() error {
 
 func run() error {
 	fmt.Print(rounds.Header("", "result", "baseline", "ratio", "goal"))
-	text := fmt.Sprintf("Medians of %d rounds.\n\n", count) + rounds.Header("Measurement", "Result", "Baseline")
 	for _, p := range parts {
 		if !benchrun.Selected(only, p.name) {
 			continue
@@ -81,11 +80,7 @@ func run() error {
 		for _, r := range found {
 			name := r.name + ", " + r.unit
 			fmt.Print(rounds.Row(name, r.ours.Spread(), r.floor.Spread(), rounds.Ratio(r.ours.Median(), r.floor.Median()), r.goal))
-			text += rounds.Row(name, r.ours.String(), r.floor.String())
 		}
 	}
-	if only != "" {
-		return nil
-	}
-	return benchrun.Publish("bench-store", text)
+	return nil
 }

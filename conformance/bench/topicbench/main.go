@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package topicbench measures what creating one more topic or consumer group costs among 1,000, 30,000 and 100,000, on
-// the master, its slave and the NameServer. It updates docs/reference/component-benchmarks.md. `make bench-topics`
-// runs it. It needs Linux.
+// the master, its slave and the NameServer. `make bench-topics` runs it. It needs Linux.
 package topicbench
 
 import (
@@ -36,7 +35,7 @@ var (
 func Main() {
 	flag.IntVar(&count, "rounds", 7, "number of rounds at each size")
 	flag.IntVar(&creations, "creations", 100, "creations per round")
-	benchrun.Main(benchrun.ComponentPage, report)
+	benchrun.Main("", report)
 }
 
 var sizes = []int{1000, 30_000, 100_000}
@@ -280,5 +279,5 @@ func report() error {
 		text += rows
 	}
 	fmt.Println(text)
-	return benchrun.Publish("bench-topics", text)
+	return nil
 }
