@@ -208,7 +208,7 @@ func TestStandaloneLeavesPort8080Alone(t *testing.T) {
 	require.NoError(t, p.Stop())
 
 	o.startProxy("standalone", "-pc", o.write("proxy.json", `{"remotingListenPort":8080}`))
-	require.Equal(t, v2.Code_TOPIC_NOT_FOUND, queryRoute(t, 8080, 8080).GetStatus().GetCode())
+	require.Equal(t, v2.Code_OK, queryRoute(t, 8080, 8080).GetStatus().GetCode())
 }
 
 func TestStandaloneIgnoresAnInheritedCluster(t *testing.T) {
