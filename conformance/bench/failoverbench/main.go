@@ -35,7 +35,7 @@ func Main() {
 	flag.DurationVar(&duration, "d", 3*time.Second, "duration of each measured load")
 	flag.StringVar(&heap, "heap", "2g", "heap of each Java Broker")
 	flag.StringVar(&part, "part", "", "servers, pauses or kubernetes; empty: the first two")
-	flag.StringVar(&modes, "modes", "", "measure pauses only in the modes whose name contains this text, and update no page")
+	flag.StringVar(&modes, "modes", "", "measure pauses in the modes whose name contains this text, and update no page; empty: electionVoters and Java")
 	flag.StringVar(&only, "events", "", "measure pauses only for the events whose name contains this text, and update no page")
 	flag.BoolVar(&parallel, "parallel", false, "kubernetes: run the scenarios at the same time. -modes and -events are patterns of scenarios and steps")
 	flag.StringVar(&lastRelease, "last-release", "", "kubernetes: the directory of the last release, unpacked; empty: build it")
@@ -68,7 +68,11 @@ func comparePauses() error {
 		if i == 3 {
 			kind = target.Java
 		}
-		if kind == target.Java && !withJava || !strings.Contains(fmt.Sprint(kind, " ", m), modes) {
+		selected := kind == target.Java || m == votersMode // the page compares these two
+		if modes != "" {
+			selected = strings.Contains(fmt.Sprint(kind, " ", m), modes)
+		}
+		if !selected || (kind == target.Java && !withJava) {
 			continue
 		}
 		table, err := measurePauses(m, kind)
