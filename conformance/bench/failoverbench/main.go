@@ -2,7 +2,7 @@
 
 // Package failoverbench compares replica groups of rocketd and Apache RocketMQ 5.5.1: replicated sends per second, the time
 // from kill -9 of the master to the first acknowledged send, and the pauses that official clients see.
-// It updates docs/reference/component-benchmarks.md. `make bench-failover` runs it.
+// It writes the pauses to docs/reference/component-benchmarks.md. `make bench-failover` runs it.
 package failoverbench
 
 import (
@@ -96,12 +96,9 @@ func sizeOf(m mode) int {
 }
 
 func compareServers() error {
-	page := fmt.Sprintf("Medians of %d rounds, with their range. Each Java Broker has a heap of %s, and the group a warm-up of %v.\n\n", count, rounds.Heap(heap), rounds.Seconds(warmUp)) +
-		rounds.Header("Measurement", "rocketd", "Java", "rocketd / Java")
 	fmt.Print(rounds.Header("", "rocketd", "Java", "rocketd / Java", "goal"))
 	row := func(name string, ours, java rounds.Values, goal string) {
 		ratio := rounds.Ratio(ours.Median(), java.Median())
-		page += rounds.Row(name, ours.RoundedSpread(), java.RoundedSpread(), rounds.RoundedRatio(ours.Median(), java.Median()))
 		fmt.Print(rounds.Row(name, ours.Spread(), java.Spread(), ratio, goal))
 	}
 	for _, m := range []mode{controllerMode, dledgerMode} {
@@ -117,10 +114,7 @@ func compareServers() error {
 		row(name+": `kill -9` of the master to the first acknowledged send, s", ours.failover, java.failover, "ratio <= 0.5")
 		row(name+": replicated sends, messages/s", ours.rate, java.rate, "ratio >= 2.5")
 	}
-	if !withJava {
-		return nil
-	}
-	return benchrun.Publish("bench-failover", page)
+	return nil
 }
 
 func measure(m mode, kind target.Kind) (r result, err error) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package habench compares master-slave replication in rocketd and Apache RocketMQ 5.5.1: synchronously replicated
-// sends, catch-up speed, replication lag and the master's CPU time. The two pairs take turns in each round. It updates
-// docs/reference/component-benchmarks.md. `make bench-ha` runs it.
+// sends, catch-up speed, replication lag and the master's CPU time. The two pairs take turns in each round.
+// `make bench-ha` runs it.
 package habench
 
 import (
@@ -31,14 +31,14 @@ var (
 // Main runs the benchmark with the flags of the command line.
 func Main() {
 	flag.IntVar(&count, "rounds", 3, "number of measured rounds")
-	flag.BoolVar(&withJava, "java", true, "also measure Java; if false, the page is not updated")
+	flag.BoolVar(&withJava, "java", true, "also measure Java")
 	flag.DurationVar(&warmUp, "warm-up", time.Minute, "duration of the warm-up load at -rate on each pair")
 	flag.IntVar(&sends, "n", 200_000, "number of synchronously replicated 1 KiB messages")
 	flag.IntVar(&pace, "rate", 20_000, "messages per second while replication lag and the master's CPU time are measured")
 	flag.DurationVar(&paceFor, "d", 10*time.Second, "duration of each load at -rate")
 	flag.IntVar(&backlog, "backlog", 2048, "backlog to replicate, in MiB; reduced if disk space is short")
 	flag.StringVar(&heap, "heap", "4g", "heap of each of Java's two Brokers")
-	benchrun.Main(benchrun.ComponentPage, run)
+	benchrun.Main("", run)
 }
 
 // metric is a row of the results. Its goal, a performance target, is printed but not written to the page.
@@ -90,10 +90,7 @@ func run() (err error) {
 		}
 	}
 	fmt.Print(details(pairs))
-	if !withJava {
-		return nil
-	}
-	return benchrun.Publish("bench-ha", summary(pairs[0], pairs[1]))
+	return nil
 }
 
 // fitBacklog reduces the backlog so that the run uses at most two thirds of the free disk space.
@@ -113,19 +110,6 @@ func fitBacklog() error {
 		return fmt.Errorf("%s has too little free space; reduce -rounds, -rate or -warm-up", os.TempDir())
 	}
 	return nil
-}
-
-// summary formats the medians for the page.
-func summary(rocketd, java *pair) string {
-	text := fmt.Sprintf("Medians of %d rounds. Each Java Broker has a heap of %s and a warm-up of %v. The backlog has %s MiB; "+
-		"lag and CPU are measured at %s messages/s.\n\n", count, rounds.Heap(heap), rounds.Seconds(warmUp), rounds.Count(backlog), rounds.Count(pace)) +
-		rounds.Header("", "rocketd", "Java")
-	for _, m := range metrics {
-		if m != cpuRatio {
-			text += rounds.Row(m.name, rocketd.values[m].String(), java.values[m].String())
-		}
-	}
-	return text
 }
 
 // details formats the medians with their ranges, ratios and goals.

@@ -2,7 +2,7 @@
 
 // Package litebench measures lite topics over gRPC beside Apache RocketMQ: latency and CPU time with a few of them;
 // memory, CPU time and a restart with many that are created and expire continuously; and ordinary sends with light
-// queues enabled and disabled. It updates docs/reference/component-benchmarks.md. `make bench-lite` runs it.
+// queues enabled and disabled. `make bench-lite` runs it.
 package litebench
 
 import (
@@ -37,7 +37,7 @@ func Main() {
 	flag.IntVar(&count, "rounds", 3, "number of rounds in which rocketd and Java take turns")
 	flag.StringVar(&javaStore, "java-store", "defaultRocksDB", "Java's storeType; with default, it maps a file for each lite topic")
 	flag.BoolVar(&withJava, "java", true, "measure Java, too")
-	benchrun.Main(benchrun.ComponentPage, report)
+	benchrun.Main("", report)
 }
 
 const fewTopics = 100
@@ -242,5 +242,5 @@ func report() error {
 		return err
 	}
 	fmt.Print(goals())
-	return benchrun.Publish("bench-lite", b.markdown())
+	return nil
 }

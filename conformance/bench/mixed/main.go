@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package mixed measures the Broker under a sustained mixed load, and under more sends than the disk can write. It
-// updates docs/reference/component-benchmarks.md. `make bench-mixed` runs it.
+// Package mixed measures the Broker under a sustained mixed load, and under more sends than the disk can write.
+// `make bench-mixed` runs it.
 package mixed
 
 import (
@@ -26,12 +26,12 @@ var (
 func Main() {
 	flag.DurationVar(&duration, "d", 10*time.Minute, "how long the mixed load runs at half of the peak")
 	flag.BoolVar(&grpc, "grpc", true, "use gRPC for a third of the mixed load's sends and deliveries")
-	flag.StringVar(&only, "only", "", "run only mixed or overload, without updating the page")
+	flag.StringVar(&only, "only", "", "run only mixed or overload")
 	flag.StringVar(&against, "against", "", "measure only the peak of the mixed load, alternately with this git revision, and print the ratio")
-	benchrun.Main(benchrun.ComponentPage, run)
+	benchrun.Main("", run)
 }
 
-// row is one result. Its goal, a performance target, is printed but not written to the page.
+// row is one result. Its goal is a performance target.
 type row struct{ name, value, goal string }
 
 // mixedBroker lets one topic accept all message types.
@@ -50,7 +50,6 @@ func run() error {
 	if against != "" {
 		return comparePeaks(against)
 	}
-	text := "| Measurement | Result |\n|---|---|\n"
 	for _, p := range parts {
 		if only != "" && only != p.name {
 			continue
@@ -65,13 +64,9 @@ func run() error {
 		}
 		for _, r := range rows {
 			fmt.Printf("| %s | %s | %s |\n", r.name, r.value, r.goal)
-			text += fmt.Sprintf("| %s | %s |\n", r.name, r.value)
 		}
 	}
-	if only != "" {
-		return nil
-	}
-	return benchrun.Publish("bench-mixed", text)
+	return nil
 }
 
 // load runs a `mqtools bench` load against the Broker.

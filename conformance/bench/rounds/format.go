@@ -42,9 +42,6 @@ func RoundedRatio(a, b float64) string {
 	return Figure(a / b)
 }
 
-// RoundedSpread formats the median and the range as Figures, or returns "" if there are no values.
-func (v Values) RoundedSpread() string { return v.spread(Figure) }
-
 // Seconds formats a duration, as in "60 s".
 func Seconds(d time.Duration) string { return fmt.Sprintf("%g s", d.Seconds()) }
 
