@@ -158,7 +158,7 @@ once:
 starts:
 	go -C conformance test -count=1 -v -timeout 30m -run '^TestNewGroupGetsFirstMessages$$' ./suite -starts 1000
 
-# Runs a benchmark; most update their table in docs/. `go -C conformance run ./bench` lists them.
+# Runs a benchmark; some update their table in docs/. `go -C conformance run ./bench` lists them.
 # ARGS adds flags to any benchmark, and each variable in BENCHVARS to its own.
 BENCHVARS = send:SENDRATIO vs-java:VERSUS grpc:VERSUS tls:VERSUS access:VERSUS nats:NATSBENCH neighbour:NEIGHBOUR store:STOREBENCH \
 	start:STARTBENCH sql:SQLBENCH lite:LITEBENCH topics:TOPICBENCH curves:CURVES mixed:MIXED ha:HABENCH failover:FAILOVERBENCH

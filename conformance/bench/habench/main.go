@@ -41,7 +41,7 @@ func Main() {
 	benchrun.Main("", run)
 }
 
-// metric is a row of the results. Its goal, a performance target, is printed but not written to the page.
+// metric is a row of the results. Its goal is a performance target.
 type metric struct{ name, goal string }
 
 // The first three goals apply to the ratio rocketd / Java, the others to rocketd's value.

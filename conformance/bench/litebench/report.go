@@ -47,7 +47,7 @@ var rows = []struct {
 	{"CPU per message, on relative to off", rounds.Figure, "about 1", func(p *product) float64 { return quotient(p.keysOn.cpuMicros, p.keysOff.cpuMicros) }},
 }
 
-// goals lists the performance targets, which are printed but not written to the page.
+// goals lists the performance targets.
 func goals() (text string) {
 	for _, row := range rows {
 		if row.goal != "" {

@@ -36,14 +36,12 @@ func (v Values) Range() (least, greatest float64) {
 }
 
 // Spread formats the median with its range, or returns "" if there are no values.
-func (v Values) Spread() string { return v.spread(number) }
-
-func (v Values) spread(format func(float64) string) string {
+func (v Values) Spread() string {
 	if len(v) == 0 {
 		return ""
 	}
 	least, greatest := v.Range()
-	return fmt.Sprintf("%s (%s to %s)", format(v.Median()), format(least), format(greatest))
+	return fmt.Sprintf("%s (%s to %s)", number(v.Median()), number(least), number(greatest))
 }
 
 // String formats the median as a Figure, or returns "" if there are no values.
