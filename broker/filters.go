@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"rocketd/internal/filter"
-	"rocketd/internal/model/diagnostics"
 	"rocketd/internal/model/failure"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
@@ -99,7 +98,15 @@ func expressionsDisabled(sub *protocol.SubscriptionData) error {
 	return failure.FilterDisabled.Errorf(protocol.SystemError, "The broker does not support consumer to filter message by %s", sub.ExpressionType)
 }
 
-const enableExpressionsHint = "enablePropertyFilter=true allows expressions"
+// invalidExpression is the response to a pull or pop whose expression does not compile.
+func invalidExpression(cause error) error {
+	return protocol.Errorf(protocol.SubscriptionParseFailed, "parse the consumer's subscription failed: %v", cause)
+}
+
+const (
+	enableExpressionsHint = "enablePropertyFilter=true allows expressions"
+	correctExpressionHint = "correct the consumer's expression"
+)
 
 // messageFilter selects the messages of a pull or pop: by tag hash, by ConsumeQueueExt data, and by the stored record.
 // A nil function matches every message.
@@ -131,16 +138,12 @@ func (b *Broker) pullFilter(peer uint64, cfg *Config, h *protocol.PullHeader, su
 	if retry {
 		return messageFilter{record: b.retryFilter(h.Topic, peer, holds)}, nil
 	}
-	if matcher == nil {
-		return messageFilter{}, nil
-	}
 	record, wakes := b.accounting.Filter(h.ConsumerGroup, h.Topic, matcher)
 	return messageFilter{ext: ext, record: record, wakes: wakes}, nil
 }
 
 // expression returns the compiled SQL92 expression of a pull, from its header or from the group's heartbeats. For an
-// expression from heartbeats it also returns a filter on the Bloom filter bitmap. As in Java, an invalid expression in
-// the header matches every message; the matcher is then nil.
+// expression from heartbeats it also returns a filter on the Bloom filter bitmap.
 func (b *Broker) expression(
 	cfg *Config, h *protocol.PullHeader, sub *protocol.SubscriptionData, holds bool,
 ) (metadata.Matcher, func(*store.ExtUnit) bool, error) {
@@ -155,9 +158,7 @@ func (b *Broker) expression(
 		}
 		matcher, err := compileFilter(sub.ExpressionType, sub.SubString)
 		if err != nil {
-			b.accounting.Diagnosis.Anomaly(diagnostics.Discard{Topic: h.Topic, Group: h.ConsumerGroup, Cause: diagnostics.IgnoredFilter, Remark: err.Error(), Count: 1},
-				diagnostics.Place{})
-			return nil, nil, nil //nolint:nilerr // the filter is ignored, which doctor reports
+			return nil, nil, b.rejectPull(h, invalidExpression(err), correctExpressionHint)
 		}
 		return matcher, nil, nil
 	}

@@ -10,7 +10,6 @@ import (
 
 	"rocketd/internal/base/vfs"
 	"rocketd/internal/filter"
-	"rocketd/internal/model/diagnostics"
 	"rocketd/protocol"
 	"rocketd/protocol/message"
 	"rocketd/store"
@@ -78,10 +77,12 @@ func TestPullByExpressionInTheHeader(t *testing.T) {
 	requireNext(t, resp, "3")
 	for fields, reason := range map[string]string{
 		"subscription=a!4 expressionType=SQL92": "at position 1: unexpected character '!'",
+		"subscription=a+4 expressionType=SQL92": `at position 1: "+" after a complete expression`,
 		"subscription=a expressionType=FOO":     `expression type "FOO" is none of TAG, SQL92`,
 	} {
-		require.Equal(t, []string{"a1", "a5", "a7"}, bodiesOf(t, b.mustCall(protocol.PullMessage, pullFields("T", 0, fields), "").Body))
-		require.Equal(t, reason, anomaly(b.Broker, diagnostics.IgnoredFilter).Remark)
+		resp := b.call(protocol.PullMessage, pullFields("T", 0, fields), "")
+		require.Equal(t, protocol.SubscriptionParseFailed, resp.Code)
+		require.Equal(t, "parse the consumer's subscription failed: "+reason, resp.Remark)
 	}
 }
 

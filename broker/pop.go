@@ -117,7 +117,7 @@ func (b *Broker) popFilter(h *protocol.PopHeader) (pop.Filter, error) {
 	default:
 		matcher, err := compileFilter(h.ExpressionType, h.Expression)
 		if err != nil {
-			return match, protocol.Errorf(protocol.SubscriptionParseFailed, "parse the consumer's subscription failed")
+			return match, b.clients.RejectPop(h.ConsumerGroup, h.Topic, invalidExpression(err), correctExpressionHint)
 		}
 		sub = &protocol.SubscriptionData{Topic: h.Topic, SubString: h.Expression, ExpressionType: h.ExpressionType}
 		match.Record, match.Wakes = b.accounting.Filter(h.ConsumerGroup, h.Topic, matcher)

@@ -63,6 +63,11 @@ var clientLedger = []Entry{
 			"FLUSH_SLAVE_TIMEOUT.",
 		"An acknowledged message must not be lost.", nil},
 	{"filter-errors", "filter", Deliberate, "An invalid SQL92 expression is rejected with the position and the reason, where Apache RocketMQ returns its parser's exception. Expressions can be nested at most 1000 levels deep.", "The error says what to correct.", nil},
+	{"filter-incomplete", "filter", Deliberate,
+		"An SQL92 expression with text after a valid beginning, such as LIKE, arithmetic or a condition without AND, is invalid. Apache RocketMQ " +
+			"ignores that text. Both accept surplus closing parentheses and a comment at the end. A pull that carries an invalid expression " +
+			"fails with SUBSCRIPTION_PARSE_FAILED, where Apache RocketMQ returns all messages.",
+		"The group would skip messages, or get messages that it has not subscribed to, without an error.", nil},
 	{"queue-units", "query", Deliberate, "QUERY_CONSUME_QUEUE continues into the consume queue's next file, and stops after 10,000 entries or 8 MiB of extension data; Apache RocketMQ stops at the end of the file. With enableConsumeQueueExt=false it shows existing extension data, which Apache RocketMQ reports as lost.", "The response is bounded and does not depend on the file size.", nil},
 	{"filter-bits", "filter", Deliberate, "A Broker with expectConsumerNumUseFilter above 27,000 does not start. Apache RocketMQ starts.", "The filter bitmap might not fit into a consume queue extension entry.", nil},
 	{"filter-file", "filter", Deliberate, "An unreadable entry in consumerFilter.json is dropped with a warning. Apache RocketMQ drops the whole file.", "The other consumer groups keep their filters.", nil},

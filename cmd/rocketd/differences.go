@@ -34,6 +34,7 @@ func (c *migrationCheck) collectFacts(d *dryRun) {
 	}
 	c.facts = c.o.describeBroker(c.cfg, d.fs)
 	c.facts.TopicAttributes = migrate.ReadTopicAttributes(d.fs, c.store)
+	c.facts.InvalidFilters = migrate.ReadInvalidFilters(d.fs, c.store)
 	c.facts.MemoryBytes, c.facts.Networks = vfs.PhysicalMemory(), len(hostNetworks())
 	c.facts.MeasureFsync = func() (time.Duration, error) { return migrate.MeasureFsync(clockwork.NewRealClock(), c.logPaths()) }
 	for _, dir := range append(c.logPaths(), splitPaths(c.cfg.ReadOnlyCommitLogStorePaths)...) {

@@ -142,6 +142,23 @@ func TestTagAndSQL92Filters(t *testing.T) {
 	})
 }
 
+// Apache RocketMQ reads the first expression as "region", and skips the message.
+func TestAnUnknownSQL92OperatorSkipsNoMessage(t *testing.T) {
+	each(t, func(t *testing.T, c *target.Cluster) {
+		topic, group := newTopic(t, c, "NORMAL", 1), newGroup(t, c, nil)
+		s := newSimpleConsumer(t, c, group, topic, mq.NewFilterExpressionWithType("region LIKE 'e%'", mq.SQL92))
+		send(t, newProducer(t, c, mq.WithTopics(topic)), topic, "east", func(m *mq.Message) { m.AddProperty("region", "east") })
+		messages, err := s.Receive(context.Background(), 16, 30*time.Second)
+		require.Empty(t, messages)
+		if c.Kind == target.Java {
+			return
+		}
+		require.ErrorContains(t, err, `at position 7: "LIKE" after a complete expression`)
+		require.NoError(t, s.Subscribe(topic, mq.NewFilterExpressionWithType("region STARTSWITH 'e'", mq.SQL92)))
+		require.Equal(t, "east", string(receive(t, s, 30*time.Second)[0].GetBody()))
+	})
+}
+
 // A message goes to the DLQ once the consumer group's retries are exhausted.
 func TestDeadLetterQueue(t *testing.T) {
 	each(t, func(t *testing.T, c *target.Cluster) {

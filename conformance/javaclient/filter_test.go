@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"rocketd/conformance/target"
 )
 
 // subscriptionParseFailed is the Broker's response code for an invalid filter expression.
@@ -84,6 +86,19 @@ func TestFilterWithInvalidSQL92IsRejected(t *testing.T) {
 		c := j.newConsumer(j.unique("group"), j.newTopic(1), options{sql: "whole BETWEEN AND"})
 		t.Cleanup(func() { _ = c.try(nil, "shutdown") })
 		c.fails(subscriptionParseFailed, "start")
+	})
+}
+
+// Apache RocketMQ reads this expression as "name", so its consumer starts and skips every message.
+func TestFilterWithAnUnknownOperatorIsRejected(t *testing.T) {
+	each(t, releases, func(t *testing.T, j *client) {
+		c := j.newConsumer(j.unique("group"), j.newTopic(1), options{sql: "name LIKE 'a%'"})
+		t.Cleanup(func() { _ = c.try(nil, "shutdown") })
+		if j.c.Kind == target.Java {
+			require.NoError(t, c.try(nil, "start"))
+		} else {
+			c.fails(subscriptionParseFailed, "start")
+		}
 	})
 }
 

@@ -2,6 +2,7 @@
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.io.StringReader;
 import java.nio.charset.StandardCharsets;
 import java.util.Base64;
 import java.util.HashMap;
@@ -9,10 +10,13 @@ import java.util.Map;
 import org.apache.rocketmq.filter.FilterFactory;
 import org.apache.rocketmq.filter.expression.EvaluationContext;
 import org.apache.rocketmq.filter.expression.Expression;
+import org.apache.rocketmq.filter.parser.SelectorParser;
+import org.apache.rocketmq.filter.parser.Token;
 
 /**
  * Reads lines "expression properties properties ..." in base64. For each line it prints "E" if Apache RocketMQ's filter
- * rejects the expression, and otherwise T or F for each property string, as the Java Broker would evaluate it.
+ * rejects the expression, "I" if it ignores a part of it, and otherwise T or F for each property string, as the Java
+ * Broker would evaluate it.
  */
 public class Oracle {
     public static void main(String[] args) throws Exception {
@@ -32,11 +36,33 @@ public class Oracle {
         } catch (Throwable rejected) {
             return "E";
         }
+        if (ignoresText(text(words[0]))) {
+            return "I";
+        }
         StringBuilder verdicts = new StringBuilder();
         for (int i = 1; i < words.length; i++) {
             verdicts.append(matches(expression, properties(text(words[i]))) ? 'T' : 'F');
         }
         return verdicts.toString();
+    }
+
+    /** Reports whether the parser stops before anything other than closing parentheses and a comment. */
+    private static boolean ignoresText(String expression) {
+        try {
+            SelectorParser parser = new SelectorParser(new StringReader(expression));
+            parser.JmsSelector();
+            Token next = parser.getNextToken();
+            while (next.image.equals(")")) {
+                next = parser.getNextToken();
+            }
+            if (next.image.equals("-")) {
+                Token second = parser.getNextToken();
+                return !second.image.equals("-") || second.beginColumn != next.beginColumn + 1;
+            }
+            return next.kind != SelectorParser.EOF;
+        } catch (Throwable invalidToken) {
+            return true;
+        }
     }
 
     private static boolean matches(Expression expression, Map<String, String> properties) {

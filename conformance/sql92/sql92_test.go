@@ -49,9 +49,13 @@ func TestSameAsJava(t *testing.T) {
 		}
 		cases = append(cases, q)
 	}
-	rejected, matched := 0, 0
+	rejected, incomplete, matched := 0, 0, 0
 	for i, want := range evaluateInJava(t, cases) {
 		q := cases[i]
+		if want == "I" { // the difference filter-incomplete
+			want = "E"
+			incomplete++
+		}
 		got := evaluate(q)
 		if got != want {
 			t.Errorf("%q over %q: rocketd %s, Java %s", q.expression, q.properties, got, want)
@@ -61,7 +65,8 @@ func TestSameAsJava(t *testing.T) {
 		}
 		matched += strings.Count(want, "T")
 	}
-	t.Logf("%d expressions, %d rejected; %d matches", len(cases), rejected, matched)
+	t.Logf("%d expressions, %d rejected, %d of them only by rocketd; %d matches", len(cases), rejected, incomplete, matched)
+	require.Greater(t, incomplete, expressions/200, "the generator makes too few expressions that Java reads only in part")
 	require.Greater(t, rejected, expressions/20, "the generator makes too few bad expressions")
 	require.Greater(t, matched, expressions/5, "the generator makes too few that match")
 }

@@ -63,6 +63,7 @@ var popRows = []*family{
 	{
 		code: protocol.PopMessage, to: toBroker, json: true, each: toPop, varies: popVaries,
 		allow: []*rule{propertyOrder, {rows: `^maxMsgNums (-1|min)$`, Allowance: Allowance{SameShape, "error-texts", `^remark$`}},
+			{rows: `^(by a broken expression|expType (long|huge|odd))$`, Allowance: Allowance{SameShape, "filter-errors", `^remark$`}},
 			{rows: `^bornTime (-1|\+1)$`, Allowance: Allowance{Differs, "pop-born-time", ""}, wantCode: protocol.Success}},
 		params: []param{text("consumerGroup", "{group}"), text("topic", "{topic}"), queue("queueId", "0"), int32s("maxMsgNums", "32"), int64s("invisibleTime", "60000"),
 			int64s("pollTime", "0"), int64s("bornTime", "0"), int32s("initMode", "0"), text("expType", "TAG"), text("exp", "*"), text("attemptId", "a")},

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// lex.go: the SQL92 lexer. Like Java's generated lexer it always takes the longest token. The parser reads one token
-// past the end of the expression; any text after that token is ignored. Java: SelectorParser.jj.
+// lex.go: the SQL92 lexer. Like Java's generated lexer it always takes the longest token. Java: SelectorParser.jj.
 
 package filter
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // sql.go: the SQL92 parser and its compile-time checks. Operator precedence, lowest first: OR, AND, equality,
-// comparison, unary. As in Java, the longest prefix that is a valid expression is used and the rest is ignored: "a = 1
-// b" means "a = 1". Java: SqlFilter, SelectorParser, the create methods of its expression classes.
+// comparison, unary. Java: SqlFilter, SelectorParser, the create methods of its expression classes.
 
 package filter
 
@@ -10,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"unsafe"
 
 	"rocketd/protocol/message"
@@ -33,6 +33,9 @@ func Compile(text string) (*Expression, error) {
 	}
 	x, err := p.or()
 	if err != nil {
+		return nil, err
+	}
+	if err := p.end(); err != nil {
 		return nil, err
 	}
 	e.root, err = p.asCondition(x)
@@ -85,6 +88,20 @@ func (p *parser) expect(symbol string) error {
 		err = p.fail("%s where %s is expected", &p.tok, symbol)
 	}
 	return err
+}
+
+// end rejects text after the expression. Java ignores that text, so "a LIKE 'x%'" means "a" and skips every message.
+// Surplus closing parentheses and a comment without a line break are accepted, because Java's result is the intended one.
+func (p *parser) end() error {
+	for p.at(")") {
+		if err := p.advance(); err != nil {
+			return err
+		}
+	}
+	if p.tok.kind == tokEnd || strings.HasPrefix(p.lex.text[p.tok.pos:], "--") {
+		return nil
+	}
+	return p.fail("%s after a complete expression", &p.tok)
 }
 
 func (p *parser) fail(format string, args ...any) error {

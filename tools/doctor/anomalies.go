@@ -94,7 +94,7 @@ func settingIgnored(_ *Snapshot, a Discards) *Finding {
 	case diagnostics.IgnoredNamespace: // only from Brokers of 0.3.0
 		return observation(i18n.T("a Broker of an earlier release ignores namespaceV2={1}", a.Remark), a.lastSeen(),
 			i18n.T("Upgrade all servers, and declare the namespace with mqadmin updateNamespace."))
-	case diagnostics.IgnoredFilter:
+	case diagnostics.IgnoredFilter: // only from Brokers of 0.3.0
 		return observation(i18n.T("gets all messages of {1}, because its filter is invalid", a.Topic), a.evidence(), i18n.T("Correct the expression."))
 	}
 	return nil

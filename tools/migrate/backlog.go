@@ -6,12 +6,9 @@ package migrate
 
 import (
 	"fmt"
-	"strings"
 
 	"rocketd/store"
 )
-
-const maxNamedBacklogs = 20
 
 func (b *Broker) backlogCanStopProducers() bool {
 	return len(b.Backlogs) > 0 && b.Config.CleanFileForciblyEnable == store.CleanConsumed
@@ -20,16 +17,13 @@ func (b *Broker) backlogCanStopProducers() bool {
 // retentionBacklog returns the rule for backlogCanStopProducers.
 func retentionBacklog(b *Broker) rule {
 	var names []string
-	for _, backlog := range b.Backlogs[:min(len(b.Backlogs), maxNamedBacklogs)] {
+	for _, backlog := range b.Backlogs {
 		names = append(names, fmt.Sprintf("%s (%d in %s)", backlog.Group, backlog.Messages, backlog.Topic))
-	}
-	if more := len(b.Backlogs) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	return rule{
 		id: "retention-backlog",
 		effect: fmt.Sprintf("A full disk rejects sends instead of deleting unconsumed messages of the last %d hours. These groups have unconsumed "+
-			"messages, so they could stop producers: %s.", b.Config.FileReservedTime, strings.Join(names, ", ")),
+			"messages, so they could stop producers: %s.", b.Config.FileReservedTime, listOf(names)),
 		action: "delete the unused groups with deleteSubGroup, or size the disk for their backlog. cleanFileForciblyEnable=true deletes it, as Apache RocketMQ does.",
 	}
 }

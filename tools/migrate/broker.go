@@ -27,6 +27,7 @@ type Broker struct {
 	// StartWarnings does not use the following fields.
 	TopicAttributes []map[string]string   // of each topic that has any
 	Backlogs        []diagnostics.Backlog // the largest first
+	InvalidFilters  []string
 	CommitLogBytes  int64
 	MemoryBytes     int64
 	Networks        int                           // of the host, without loopback

@@ -5,6 +5,7 @@
 package migrate
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -23,6 +24,15 @@ func (r rule) text(separator string) string {
 	return r.id + ": " + r.effect + separator + "What to do: " + r.action
 }
 
+// listOf joins the first items, and counts the others.
+func listOf(items []string) string {
+	const maxNamed = 20
+	if len(items) <= maxNamed {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s, and %d more", strings.Join(items[:maxNamed], ", "), len(items)-maxNamed)
+}
+
 // Detected returns a list item for each difference that concerns b. Those that can harm come first.
 func Detected(b *Broker) (texts []string) {
 	if b.gainsSyncFlush() {
@@ -30,6 +40,9 @@ func Detected(b *Broker) (texts []string) {
 	}
 	if b.backlogCanStopProducers() {
 		texts = append(texts, retentionBacklog(b).text("\n    "))
+	}
+	if len(b.InvalidFilters) > 0 {
+		texts = append(texts, filterIncomplete(b).text("\n    "))
 	}
 	for _, r := range slices.Concat(java4Defaults, rules) {
 		if r.applies(b) {

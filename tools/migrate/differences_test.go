@@ -30,6 +30,8 @@ var storeFiles = map[string][2]string{
 	"5.x":          {"config/topics.json", `{"dataVersion":{"counter":1,"stateVersion":0,"timestamp":1},"topicConfigTable":{}}`},
 	"compacted":    {"config/topics.json", `{"topicConfigTable":{"T":{"attributes":{"cleanup.policy":"COMPACTION"}}}}`},
 	"batched":      {"config/topics.json", `{"topicConfigTable":{"T":{"attributes":{"cleanup.policy":"DELETE","queue.type":"BatchCQ"}}}}`},
+	"like":         {"config/consumerFilter.json", `{"filterDataByTopic":{"T":{"groupFilterData":{"G":{"expression":"a LIKE 'x%'"}}}}}`},
+	"startswith":   {"config/consumerFilter.json", `{"filterDataByTopic":{"T":{"groupFilterData":{"G":{"expression":"a STARTSWITH 'x'"}}}}}`},
 	"transactions": {"consumequeue/RMQ_SYS_TRANS_HALF_TOPIC/0/0", "x"},
 	"delayed":      {"consumequeue/SCHEDULE_TOPIC_XXXX/2/0", "x"},
 	"scheduled":    {"consumequeue/rmq_sys_wheel_timer/0/0", "x"},
@@ -64,6 +66,7 @@ func described(t *testing.T, description string) *Broker {
 		}
 	}
 	b.Store, b.TopicAttributes = ReadStore(disk, "/store"), ReadTopicAttributes(disk, "/store")
+	b.InvalidFilters = ReadInvalidFilters(disk, "/store")
 	return b
 }
 
@@ -119,6 +122,7 @@ var cases = map[string][2][]string{
 	"code-cold-data":        {{"coldDataFlowControlEnable=true"}, {"coldDataFlowControlEnable=false"}},
 
 	"retention-backlog": {{"backlog", "backlog fileReservedTime=48", "backlog cleanFileForciblyEnable=true"}, {"5.x"}},
+	"filter-incomplete": {{"like"}, {"startswith", "5.x"}},
 
 	"transient-pool":  {{"transientStorePoolEnable=true"}, {"transientStorePoolEnable=false"}},
 	"timer-precision": {{"timerPrecisionMs=100"}, {"timerPrecisionMs=1000"}},
@@ -147,6 +151,10 @@ func TestTheGroupsThatCouldStopProducersAreNamed(t *testing.T) {
 	require.NotContains(t, strings.Join(Detected(described(t, "backlog cleanFileForciblyEnable=true")), "\n"), "billing")
 }
 
+func TestTheGroupsWithAnInvalidFilterAreNamed(t *testing.T) {
+	require.Contains(t, strings.Join(Detected(described(t, "like")), "\n"), `G (in T, at position 2: "LIKE" after a complete expression).`)
+}
+
 func TestTheRateOfOneSenderFollowsFromTheFsync(t *testing.T) {
 	for fsync, want := range map[time.Duration]string{
 		2345 * time.Microsecond: "takes 2.3 ms, so one synchronous sender gets at most 430 sends a second",
@@ -159,7 +167,7 @@ func TestTheRateOfOneSenderFollowsFromTheFsync(t *testing.T) {
 }
 
 func TestEachIDIsInTheLedger(t *testing.T) {
-	ids := append(slices.Collect(maps.Keys(relatedKeys)), flushDefault(time.Second, nil).id)
+	ids := append(slices.Collect(maps.Keys(relatedKeys)), flushDefault(time.Second, nil).id, filterIncomplete(&Broker{}).id)
 	for _, r := range slices.Concat(java4Defaults, rules) {
 		ids = append(ids, r.id)
 	}

@@ -257,6 +257,10 @@ var undetectable = []struct {
 		"If producers rely on \"broker busy\" to try another Broker, keep their send timeout above 2 s: in a disk stall it takes up to 1.5 s.",
 	},
 	{
+		[]string{"filter-incomplete"},
+		"If gRPC or pull consumers filter by SQL92, test their expressions: LIKE, arithmetic and a missing AND are errors, not ignored.",
+	},
+	{
 		[]string{"grpc-compression"},
 		"If bodies exceed 16 MiB before compression, test your gRPC consumers: such messages can become dead letters.",
 	},
