@@ -81,6 +81,7 @@ func TestGroupMovesToRocketdAndBack(t *testing.T) {
 		require.Contains(t, out, "in use by a running Broker")
 		require.Contains(t, out, "OK: rocketd will start")
 	}
+	g.AwaitTopics(target.DLedgerTopic, "Lookup") // as the migration guide requires
 	g.Stop()
 
 	g.Start(target.Binary)

@@ -253,6 +253,20 @@ func (g *DLedgerGroup) AwaitReplicated(master int) {
 	}))
 }
 
+// AwaitTopics waits until all members have the topics. A Java follower fetches them only every few seconds.
+func (g *DLedgerGroup) AwaitTopics(topics ...string) {
+	g.t.Helper()
+	require.NoError(g.t, poll("all members to have the topics", func() (bool, error) {
+		for _, m := range g.Members {
+			_, table, err := call[protocol.Empty](m.Addr, protocol.NewRequest[protocol.Empty](protocol.GetAllTopicConfig, nil))
+			if err != nil || slices.ContainsFunc(topics, func(topic string) bool { return !bytes.Contains(table, []byte(`"`+topic+`"`)) }) {
+				return false, err
+			}
+		}
+		return true, nil
+	}))
+}
+
 // Tool runs a launcher script with a member's home directory, and returns its output.
 func (g *DLedgerGroup) Tool(i int, script string, args ...string) string {
 	g.t.Helper()
