@@ -141,8 +141,9 @@ func (f *family) compare(p *pair, n *names, name string, rules []*rule, requests
 	var responses [2]Exchange
 	var rest []Difference
 	var used []Allowance
+	wait := responseTimeout + time.Duration(len(requests[java].Body)>>20)*5*time.Second // Java needs seconds of CPU time for the largest bodies
 	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
-		responses = p.call(f.to, requests, responseTimeout)
+		responses = p.call(f.to, requests, wait)
 		may := allowed
 		if responses[java].threw() {
 			may = append(may, Allowance{SameCode, "panic-text", ""})
