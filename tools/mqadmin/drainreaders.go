@@ -62,8 +62,7 @@ func (d *drainSession) remoteReaders(topics []string) (map[string][]string, erro
 		}
 		addr := info.BrokerAddrTable[name].BrokerAddrs[adminclient.MasterID]
 		if addr == "" {
-			return nil, fmt.Errorf("waiting for a master of %s, which may know more consumer groups; "+
-				"if it was removed for good, decommission it with doctor --dismiss", name)
+			return nil, fmt.Errorf("waiting for a master of %s, which may know more consumer groups; %s", name, decommissionHint)
 		}
 		readers, err := d.readersAt(name, addr, topics)
 		if adminclient.CodeOf(err) == protocol.NoPermission {

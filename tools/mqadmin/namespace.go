@@ -193,7 +193,7 @@ func (s *session) allReplicas(o parsedOptions) (masters, slaves []string, err er
 }
 
 func errNoMaster(name string) error {
-	return fmt.Errorf("%s has no master; if it was removed for good, decommission it with doctor --dismiss", name)
+	return fmt.Errorf("%s has no master; %s", name, decommissionHint)
 }
 
 func slavesOf(info *protocol.ClusterInfo, name string) (addrs []string) {

@@ -129,7 +129,7 @@ func (s *session) scrubTargets(o parsedOptions) (brokers []*scrubbedBroker, miss
 	for _, b := range doctor.AbsentBrokers(s.Admin) {
 		listed := slices.ContainsFunc(brokers, func(other *scrubbedBroker) bool { return other.BrokerAddr == b.Addr })
 		if selected(b.Cluster, b.Name) && !listed {
-			missing = append(missing, fmt.Errorf("%s %s: is down, so it was not scrubbed; if it was removed, decommission it with doctor --dismiss", b.Name, b.Addr))
+			missing = append(missing, fmt.Errorf("%s %s: is down, so it was not scrubbed; %s", b.Name, b.Addr, decommissionHint))
 		}
 	}
 	if len(brokers)+len(missing) == 0 {

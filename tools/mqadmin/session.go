@@ -150,12 +150,14 @@ func (s *session) warnDownGroups(info *protocol.ClusterInfo, cluster string) {
 	_ = s.eachDownGroup(info, cluster, s.warn) // a NameServer has just responded
 }
 
+const decommissionHint = "if it was removed for good, decommission it with doctor --dismiss ID, where ID is its broker-unavailable finding in doctor"
+
 // eachDownGroup reports each replica group of a cluster that the NameServers know, but do not list.
 func (s *session) eachDownGroup(info *protocol.ClusterInfo, cluster string, report func(error)) error {
 	known, err := doctor.KnownGroups(s.Admin, cluster)
 	for _, name := range known {
 		if !slices.Contains(info.ClusterAddrTable[cluster], name) {
-			report(fmt.Errorf("%s is down, so it is skipped; repeat the command when it is back or, if it was removed for good, decommission it with doctor --dismiss", name))
+			report(fmt.Errorf("%s is down, so it is skipped; repeat the command when it is back or, %s", name, decommissionHint))
 		}
 	}
 	return err
