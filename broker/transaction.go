@@ -3,7 +3,8 @@
 // END_TRANSACTION(37), sent by producers, mostly one-way; RESUME_CHECK_HALF_MESSAGE(323), sent by admin tools.
 // Java: EndTransactionProcessor, AdminBrokerProcessor.
 // Outcomes of 37: Success; SlaveNotAvailable on a slave; InvalidParameter if it is neither commit nor rollback;
-// SystemError if the half message does not exist or does not match the request; the errors of a store write;
+// SystemError if the half message does not exist or does not match the request, or for a producer's commit after its own rollback;
+// the errors of a store write;
 // FlushDiskTimeout or FlushSlaveTimeout if the decision is stored, but not durable in time (docs/reference/differences.md, txn-durable).
 // Deviations: only records of the half topic are accepted as half messages; an unknown transaction state gets a
 // response; a decision after the message's immunity time is accepted; the message ID must match (docs/reference/differences.md, txn-identity).
@@ -170,6 +171,9 @@ func (b *Broker) endTransactionOnce(c *remoting.Call, h *protocol.EndTransaction
 		if b.transactions.Publish(half); !result.Applied {
 			return nil, protocol.Errorf(protocol.SystemError, "the transaction is already committed or rolled back")
 		}
+	}
+	if err == nil && result.Contradiction == diagnostics.CommitAfterRollback && !result.FromCheck {
+		return nil, protocol.Errorf(protocol.SystemError, "the transaction cannot be committed, because its producer has rolled it back")
 	}
 	waits, missing := !c.Request().IsOneway() || (commit && (result.MustBeDurable || b.replication.ConfirmsWrites())), b.replication.Durability()
 	if err == nil && waits && missing != 0 && !commit {

@@ -514,7 +514,12 @@ func TestATransactionIsDecidedOnce(t *testing.T) {
 						f.start()
 					}
 					for _, h := range deciding {
-						require.Equal(t, protocol.Success, f.end(h, c.later, "").Code, "as in Java")
+						resp := f.end(h, c.later, "")
+						if c.want == nil && h == original && restart == "" { // only a check names a copy, and an op record has no outcome
+							require.Equal(t, "the transaction cannot be committed, because its producer has rolled it back", resp.Remark)
+						} else {
+							require.Equal(t, protocol.Success, resp.Code, "as in Java")
+						}
 					}
 					halves := 3
 					if c.first == rollback && c.asked {

@@ -23,7 +23,8 @@ var storeLedger = []Entry{
 	{"txn-no-decision", "transactions", Deliberate, "A two-way END_TRANSACTION that neither commits nor rolls back fails with INVALID_PARAMETER. Apache RocketMQ never responds.", "A client must not hang.", nil},
 	{"txn-decided", "transactions", Deliberate,
 		"A commit and a producer's own rollback are final, except that a recent rollback is checked again after a crash or failover " +
-			"(docs/internals/format/transactions.md#outcomes). Apache RocketMQ delivers the message again for each commit. A commit that no check would " +
+			"(docs/internals/format/transactions.md#outcomes). A producer's commit after its own rollback fails, unless the Broker has " +
+			"restarted or failed over since. Apache RocketMQ delivers the message again for each commit. A commit that no check would " +
 			"repeat is as durable as a send. Copies of a half message keep its flag and reconsume times.",
 		"A committed message is stored once, and a check cannot undo the producer's own rollback.", nil},
 	{"timer-taken-back", "send", Deliberate, "TIMER_DEL_UNIQKEY may hold the key of the message to cancel, or its topic, '+' and the key. Apache RocketMQ accepts only one form, depending on appendTopicForTimerDeleteKey.", "A store may contain both forms.", nil},

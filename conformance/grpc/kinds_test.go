@@ -81,6 +81,9 @@ func TestTransactions(t *testing.T) {
 				require.NoError(t, transaction.Commit())
 			case "rolled back":
 				require.NoError(t, transaction.RollBack())
+				if c.Kind != target.Java { // the difference txn-decided
+					require.ErrorContains(t, transaction.Commit(), "its producer has rolled it back")
+				}
 			}
 		}
 		require.ElementsMatch(t, []string{"committed", "forgotten"}, b.wait(t, 2))
