@@ -59,11 +59,13 @@ func ackEntry(bits ...byte) string {
 // ackNotStored is the rule for an ack that cannot be stored because the group name is too long for a record.
 var ackNotStored = &rule{rows: `^consumerGroup huge$`, Allowance: Allowance{Differs, "ack-not-stored", ""}, wantCode: protocol.MessageIllegal}
 
+var filterCause = &rule{rows: `^(by a broken expression|expType (long|huge|odd))$`, Allowance: Allowance{SameShape, "filter-errors", `^remark$`}}
+
 var popRows = []*family{
 	{
 		code: protocol.PopMessage, to: toBroker, json: true, each: toPop, varies: popVaries,
 		allow: []*rule{propertyOrder, {rows: `^maxMsgNums (-1|min)$`, Allowance: Allowance{SameShape, "error-texts", `^remark$`}},
-			{rows: `^(by a broken expression|expType (long|huge|odd))$`, Allowance: Allowance{SameShape, "filter-errors", `^remark$`}},
+			filterCause,
 			{rows: `^bornTime (-1|\+1)$`, Allowance: Allowance{Differs, "pop-born-time", ""}, wantCode: protocol.Success}},
 		params: []param{text("consumerGroup", "{group}"), text("topic", "{topic}"), queue("queueId", "0"), int32s("maxMsgNums", "32"), int64s("invisibleTime", "60000"),
 			int64s("pollTime", "0"), int64s("bornTime", "0"), int32s("initMode", "0"), text("expType", "TAG"), text("exp", "*"), text("attemptId", "a")},
@@ -88,7 +90,7 @@ var popRows = []*family{
 		rows:   []row{{name: "an empty queue", set: []string{"queueId", "1"}}, {name: "two messages", set: []string{"maxMsgNums", "2"}}},
 	},
 	{
-		code: protocol.Notification, to: toBroker, json: true, prepare: toPop,
+		code: protocol.Notification, to: toBroker, json: true, prepare: toPop, allow: []*rule{filterCause},
 		params: []param{text("consumerGroup", "{group}"), text("topic", "{topic}"), queue("queueId", "0"), int64s("pollTime", "0"), int64s("bornTime", "0"),
 			text("attemptId", "a"), text("expType", "TAG"), text("exp", "*")},
 		rows: []row{
