@@ -58,6 +58,8 @@ func TestAModuleElsewhere(t *testing.T) {
 	t.Parallel()
 	checkout, err := filepath.Abs("..")
 	require.NoError(t, err)
+	graph, err := exec.Command("go", "mod", "graph").CombinedOutput() // downloads the go.mod files that a build alone does not need
+	require.NoError(t, err, "%s", graph)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "shop_test.go"), []byte(shop), 0o644))
 	for _, args := range [][]string{

@@ -178,14 +178,17 @@ var pullParams = []param{text("consumerGroup", "{group}"), text("topic", "{topic
 var propertyOrder = &rule{Allowance: Allowance{SameSet, "send-properties", `properties$`}}
 
 var invalidFilter = &rule{
-	rows: `^(broken expression|expressionType (long|huge|odd))$`, Allowance: Allowance{Differs, "filter-incomplete", ""}, wantCode: protocol.SubscriptionParseFailed,
+	rows: `^(broken expression|expressionType (long|huge|odd))$`, wantCode: protocol.SubscriptionParseFailed,
+	Allowance: Allowance{Differs, "filter-incomplete", ""},
 }
+
+var pullRules = []*rule{propertyOrder, emptyFields, invalidFilter}
 
 var emptyFields = &rule{Allowance: Allowance{SameCode, "pull-empty-fields", `^ext$`}}
 
 var pullRows = []*family{
-	{code: protocol.PullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, emptyFields, invalidFilter}},
-	{code: protocol.LitePullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: []*rule{propertyOrder, emptyFields, invalidFilter}},
+	{code: protocol.PullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: pullRules},
+	{code: protocol.LitePullMessage, to: toBroker, prepare: pullsOfAllKinds, params: pullParams, rows: pullKinds, allow: pullRules},
 	{code: protocol.QueryMessage, to: toBroker, prepare: threeMessages, params: []param{text("topic", "{topic}"), text("key", "both"), int32s("maxNum", "32"),
 		int64s("beginTimestamp", "0"), int64s("endTimestamp", "9999999999999"), boolean("_UNIQUE_KEY_QUERY", "false")},
 		rows: queryKinds, varies: `ext\.indexLastUpdate`, allow: []*rule{propertyOrder}},

@@ -125,7 +125,11 @@ func TestDoctorReportsContradictingTransactionOutcomes(t *testing.T) {
 			h.CommitOrRollback, h.FromTransactionCheck = c.first, c.checkFirst
 			s.call(adminclient.Request(protocol.EndTransaction, h))
 			h.CommitOrRollback, h.FromTransactionCheck = c.second, !c.checkFirst
-			s.call(adminclient.Request(protocol.EndTransaction, h))
+			if _, err := s.CallBroker(brokerAddr, adminclient.Request(protocol.EndTransaction, h)); c.checkFirst {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "its producer has rolled it back")
+			}
 			s.join("one", protocol.Clustering, "orders", "*", 0)
 			require.NotContains(t, s.prints("doctor billing", want+".*"+half.id), "rolled back after a check")
 		})
