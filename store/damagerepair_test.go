@@ -109,6 +109,7 @@ func TestGivingUpManyRecordsTakesLinearTime(t *testing.T) {
 	mustPut(t, s, newMessage("T", 0, "last"))
 	require.NoError(t, s.Close())
 	deps := newDeps(fsys)
+	deps.Clock = clockwork.NewRealClock() // the fake clock keeps the timer of each read, and sorts them all for the next
 	deps.Sources = func(int64) ([]Source, bool) {
 		return []Source{{Name: "new", Read: func(context.Context, int64, int) ([]byte, error) { return nil, ErrNoCopy }}}, true
 	}
