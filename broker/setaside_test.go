@@ -81,6 +81,38 @@ func TestAPushConsumerSetsAMessageAsideForAnotherMember(t *testing.T) {
 	}
 }
 
+// Apache RocketMQ reads this expression as TAGS='B', so its consumer has been getting those messages.
+const incompleteExpression = "TAGS='B'x"
+
+func TestMessagesWaitForAPushConsumerWhoseExpressionIsRejected(t *testing.T) {
+	b := newAsideBroker(t)
+	other, rejected := b.on(1).subscribe("A", 1), b.on(2).subscribe(incompleteExpression, 2)
+	b.sendTags("B C A")
+	require.Equal(t, "27  []", rejected.pulled(0))
+	require.Equal(t, "0 3 [A]", other.pulled(0))
+	require.Len(t, storedIn(t, b.Broker, "%RETRY%G", 1), 1)
+	require.Equal(t, "19 0 []", rejected.pulledRetries(1, 0))
+	require.Equal(t, "0 1 [B]", rejected.subscribe("TAGS='B'", 3).pulledRetries(1, 0))
+}
+
+func TestMessagesWaitForAPopConsumerWhoseExpressionIsRejected(t *testing.T) {
+	for name, code := range map[string]int32{"pop": protocol.PopMessage, "notification": protocol.Notification} {
+		t.Run(name, func(t *testing.T) {
+			withVirtualTime(t, func(t *testing.T) {
+				m := newPopModel(t, 1, nil)
+				require.Empty(t, m.popAs("G", "T", "expType=TAG exp=A"))
+				resp := m.call(code, popFields("T", "expType=SQL92 exp="+incompleteExpression), "")
+				require.EqualValues(t, protocol.SubscriptionParseFailed, resp.Code)
+				for _, tag := range []string{"B", "C", "A"} {
+					m.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TAGS="+tag)), tag)
+				}
+				require.Equal(t, []string{"A"}, m.popAs("G", "T", "expType=TAG exp=A"))
+				require.Equal(t, []string{"B"}, m.popAs("G", "T", "expType=SQL92 exp=TAGS='B'"))
+			})
+		})
+	}
+}
+
 func TestAMessageThatWasSetAsideInVainBecomesADeadLetter(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T) {
 		b := newAsideBroker(t)

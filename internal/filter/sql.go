@@ -25,7 +25,12 @@ type Expression struct {
 }
 
 // Compile parses an SQL92 expression. The error is a *SyntaxError.
-func Compile(text string) (*Expression, error) {
+func Compile(text string) (*Expression, error) { return compile(text, true) }
+
+// CompileBeginning is like Compile, but ignores the text after a complete expression, as Apache RocketMQ does.
+func CompileBeginning(text string) (*Expression, error) { return compile(text, false) }
+
+func compile(text string, whole bool) (*Expression, error) {
 	e := new(Expression)
 	p := &parser{lex: newLexer(text), names: &e.names}
 	if err := p.advance(); err != nil {
@@ -35,8 +40,10 @@ func Compile(text string) (*Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.end(); err != nil {
-		return nil, err
+	if whole {
+		if err := p.end(); err != nil {
+			return nil, err
+		}
 	}
 	e.root, err = p.asCondition(x)
 	if err != nil {

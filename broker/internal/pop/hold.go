@@ -32,6 +32,15 @@ func (s *Service) guard(peer uint64, h *protocol.PopHeader, first, peek bool) (G
 	return s.Guard(peer, h, first, peek)
 }
 
+// filter returns the filter of a pop. A rejected expression still counts as its member's, so that other members keep its messages.
+func (s *Service) filter(peer uint64, h *protocol.PopHeader, first, peek bool) (Filter, error) {
+	match, err := s.Filter(h)
+	if err != nil {
+		_, _ = s.guard(peer, h, first, peek) // the client retries after either error
+	}
+	return match, err
+}
+
 // wakeFilter returns the filter of a parked pop. With a guard it compares the tag itself: a pop that is held at a tag
 // with the same hash would otherwise be woken in place of the subscriber.
 func (t *request) wakeFilter() Filter {

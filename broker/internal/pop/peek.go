@@ -51,7 +51,7 @@ func (s *Service) notifyOnce(c *remoting.Call, header *protocol.PopHeader, first
 	if err != nil {
 		return result, err
 	}
-	match, err := s.Filter(header)
+	match, err := s.filter(c.PeerID(), header, first, true)
 	if err != nil {
 		return result, err
 	}

@@ -44,7 +44,7 @@ func (s *Service) popOnce(c *remoting.Call, h *protocol.PopHeader, first bool) (
 	if err != nil {
 		return &protocol.PopResult{}, err
 	}
-	match, err := s.Filter(h)
+	match, err := s.filter(c.PeerID(), h, first, false)
 	if err != nil {
 		return &protocol.PopResult{}, err
 	}

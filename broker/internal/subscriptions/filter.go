@@ -17,7 +17,8 @@ import (
 // maxShownBytes limits an expression in a report.
 const maxShownBytes = 200
 
-// selector is an immutable filter expression. An invalid one matches no message.
+// selector is an immutable filter expression. An invalid one matches what its valid beginning matches: its consumer got those
+// messages from Apache RocketMQ, so other members must not skip them while it is rejected.
 type selector struct {
 	expression string // as the client has sent it
 
@@ -26,7 +27,7 @@ type selector struct {
 	tags  []string // sorted
 	codes []int32  // the sorted hashes of tags
 	// sql compiles the expression on first use, so that a heartbeat does not. It is nil for tags.
-	sql func() func(props []byte) bool
+	sql func() (matches func(props []byte) bool, valid bool)
 }
 
 var everything = &selector{expression: protocol.SubscribeAll, key: protocol.SubscribeAll, text: protocol.SubscribeAll}
@@ -39,12 +40,7 @@ func newSelector(expressionType, expression string) *selector {
 	expression = strings.Clone(expression)
 	s := &selector{expression: expression, text: strings.ToValidUTF8(expression[:min(len(expression), maxShownBytes)], "")}
 	if !isTag {
-		s.key, s.sql = "SQL92 "+expression, sync.OnceValue(func() func([]byte) bool {
-			if compiled, err := filter.Compile(expression); err == nil {
-				return compiled.Matches
-			}
-			return func([]byte) bool { return false }
-		})
+		s.key, s.sql = "SQL92 "+expression, sync.OnceValues(func() (func([]byte) bool, bool) { return compileSQL(expression) })
 		return s
 	}
 	if sub, err := filter.ParseTags("", expression); err == nil {
@@ -54,6 +50,25 @@ func newSelector(expressionType, expression string) *selector {
 	}
 	s.key = "TAG " + strings.Join(s.tags, "||")
 	return s
+}
+
+func compileSQL(expression string) (matches func(props []byte) bool, valid bool) {
+	if compiled, err := filter.Compile(expression); err == nil {
+		return compiled.Matches, true
+	}
+	if beginning, err := filter.CompileBeginning(expression); err == nil {
+		return beginning.Matches, false
+	}
+	return func([]byte) bool { return false }, false
+}
+
+// isRejected reports whether the Broker serves no message to a member with this expression.
+func (s *selector) isRejected() bool {
+	if s.sql == nil {
+		return false
+	}
+	_, valid := s.sql()
+	return !valid
 }
 
 func (s *selector) expressionType() string {
@@ -72,7 +87,8 @@ func (s *selector) mayMatch(tagsCode int64) bool {
 // matches compares the tag itself, as clients do, and not its hash.
 func (s *selector) matches(tag string, props []byte) bool {
 	if s.sql != nil {
-		return s.sql()(props)
+		matches, _ := s.sql()
+		return matches(props)
 	}
 	_, found := slices.BinarySearch(s.tags, tag)
 	return found || s == everything

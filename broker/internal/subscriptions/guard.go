@@ -193,7 +193,7 @@ func (t *Table) RetryGuard(name string, queueID int32, peer uint64) *Guard {
 	guard.filters = filters{own: nothing, unknown: undeclared || t.awaitsFilters(g, topic)}
 	for origin := range g.topics {
 		own := nothing
-		if s := g.subscription(peer, origin); s != nil {
+		if s := g.subscription(peer, origin); s != nil && !s.variant.isRejected() {
 			own = s.variant.selector
 		}
 		f := t.filtersOf(g, origin, own, nil, true)
