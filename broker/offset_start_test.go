@@ -109,6 +109,20 @@ func TestAGroupStartsWhereItSubscribed(t *testing.T) {
 	}
 }
 
+func TestAGroupStartsWhereItSubscribedInTheLargestTopic(t *testing.T) {
+	b := newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), func(c *Config) { c.AccessMessageInMemoryMaxRatio = 0 })
+	w := dial(t, b, "10911")
+	const last = maxTopicQueues - 1
+	w.makeTopic(last)
+	w.sendTo(last - 1)
+	w.beat(protocol.ConsumeFromLastOffset)
+	require.Equal(t, "1", w.startOffset(protocol.ConsumeFromLastOffset, last-1))
+
+	w.makeTopic(last + 1)
+	w.sendTo(last)
+	require.Equal(t, "0", w.startOffset(protocol.ConsumeFromLastOffset, last), "a queue added later")
+}
+
 // The first send auto-creates a topic to which a group already subscribes.
 func TestAGroupStartsAtTheFirstMessageOfANewTopic(t *testing.T) {
 	b := newBroker(t, vfs.NewMem(), clockwork.NewRealClock(), func(c *Config) { c.AccessMessageInMemoryMaxRatio = 0 })

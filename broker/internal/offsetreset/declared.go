@@ -98,7 +98,7 @@ func (t *Tracker) declaredOffsets(group, name string, changed bool) map[int32]in
 		return nil // the group never commits in these queues
 	}
 	offsets := map[int32]int64{}
-	for queueID := range min(topic.ReadQueueNums, MaxQueues) {
+	for queueID := range topic.ReadQueueNums {
 		if committed, ok := t.deps.Offsets.Query(group, name, queueID); ok && committed >= 0 {
 			continue
 		}

@@ -25,9 +25,6 @@ import (
 )
 
 const (
-	// MaxQueues is the largest queue count of a topic for which the start offsets of new consumers are recorded.
-	MaxQueues = 1024
-
 	maxNameBytes = 255 // the maximum length of a tracked client id or topic name
 	tickInterval = 5 * time.Second
 )

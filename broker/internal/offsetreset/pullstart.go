@@ -22,7 +22,7 @@ func (t *Tracker) NoteNoOffset(peerID uint64, group, topic string, queueID int32
 
 func (t *Tracker) notePullStart(peerID uint64, group, topic string, queueID int32, start int64) {
 	config, ok := t.deps.Topics.Get(topic)
-	if ok && queueID >= 0 && queueID < min(config.ReadQueueNums, MaxQueues) && len(group) <= maxNameBytes {
+	if ok && queueID >= 0 && queueID < config.ReadQueueNums && len(group) <= maxNameBytes {
 		t.pullStarts.add(peerQueue{peerID, config.TopicName, queueID}, group, start, t.deps.Clock.Now())
 	}
 }
@@ -47,7 +47,7 @@ func (t *Tracker) subscribePull(peerID uint64, data *protocol.ConsumerData) {
 	}
 	for i := range data.SubscriptionDataSet {
 		if topic, ok := t.deps.Topics.Get(data.SubscriptionDataSet[i].Topic); ok {
-			for queueID := range min(topic.ReadQueueNums, MaxQueues) {
+			for queueID := range topic.ReadQueueNums {
 				t.notePullStart(peerID, data.GroupName, topic.TopicName, queueID, t.queueEnd(topic.TopicName, queueID))
 			}
 		}

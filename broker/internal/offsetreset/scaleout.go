@@ -34,7 +34,7 @@ const (
 	skippingWarning = "failed to set the start offsets of the consumer groups on other Brokers; offline groups may skip this Broker's first messages"
 )
 
-var errTooManyStarts = errors.New("too many queues or start offsets")
+var errTooManyStarts = errors.New("too many start offsets")
 
 // ScaleOut has the consumer groups that other Brokers have reported for the new topics of a request.
 type ScaleOut struct {
@@ -119,7 +119,7 @@ func (t *Tracker) beginGroups(q groupQuery, queues int32) error {
 		if t.deps.OnScaleOut != nil {
 			t.deps.OnScaleOut(group, q.Topic)
 		}
-		for queueID := range min(queues, MaxQueues) {
+		for queueID := range queues {
 			t.deps.Offsets.Begin(group, q.Topic, queueID, 0)
 		}
 		if queues > 0 && !t.hasOffset(group, q.Topic, queues-1) {

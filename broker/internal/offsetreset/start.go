@@ -33,7 +33,7 @@ func (t *Tracker) Subscribe(peerID uint64, consumers []protocol.ConsumerData) {
 				}
 			}
 			topic, ok := t.deps.Topics.Get(name)
-			if !ok || topic.ReadQueueNums > MaxQueues || !startsAtEnd(data.ConsumeFromWhere, name) {
+			if !ok || !startsAtEnd(data.ConsumeFromWhere, name) {
 				continue
 			}
 			if joined && !broadcast && !t.deps.IsMaster() && !t.hasOffset(data.GroupName, name, 0) { // the master may have chosen earlier
@@ -143,7 +143,7 @@ func (t *Tracker) firstMessageIsRecent(topic string, queueID int32) bool {
 func (t *Tracker) QueuesAdded(name string, from int32, existed bool) {
 	defer t.declare(t.declared.pairs.Groups(name)...)
 	topic, ok := t.deps.Topics.Get(name)
-	if !ok || topic.ReadQueueNums <= from || topic.ReadQueueNums > MaxQueues {
+	if !ok || topic.ReadQueueNums <= from {
 		return
 	}
 	var groups []string // includes groups that have no connected consumer now
