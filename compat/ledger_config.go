@@ -11,6 +11,10 @@ var configLedger = []Entry{
 			"restart. Changing a Broker key of a component that rocketd lacks succeeds with a remark. A Broker saves only the keys whose value changes.",
 		"CVE-2023-33246 and CVE-2023-37582.", nil},
 	{"config-not-saved", "admin", Deliberate, "If an update of a Broker's, NameServer's or controller's configuration takes effect but is not saved to a file, the successful response has a remark that says so. rocketd's mqadmin and console show it as a warning; Apache RocketMQ's tools ignore it.", "The next restart undoes the change.", nil},
+	{"config-java-defaults", "conf", Deliberate,
+		"Keys such as cleanFileForciblyEnable and inSyncReplicas have a safer default only while they are not set. Apache RocketMQ " +
+			"sets them all when updateBrokerConfig rewrites broker.conf; migrate check names those that it finds.",
+		"The file does not say who has set a key, and an operator's choice must win.", nil},
 	{"config-refuses", "conf", Deliberate,
 		"A value with a trailing comment, quotes, a percent sign, odd whitespace or a disk ratio such as 0.85 is read as intended, with a " +
 			"warning; names and secrets stay literal. An invalid value leaves the default with a warning, or stops the start if it affects " +

@@ -38,6 +38,9 @@ func Detected(b *Broker) (texts []string) {
 	if b.gainsSyncFlush() {
 		texts = append(texts, flushDefault(b.MeasureFsync()).text("\n    "))
 	}
+	if written := b.writtenJavaDefaults(); written != nil {
+		texts = append(texts, javaDefaults(written).text("\n    "))
+	}
 	if b.backlogCanStopProducers() {
 		texts = append(texts, retentionBacklog(b).text("\n    "))
 	}

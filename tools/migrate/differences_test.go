@@ -155,6 +155,14 @@ func TestTheGroupsWithAnInvalidFilterAreNamed(t *testing.T) {
 	require.Contains(t, strings.Join(Detected(described(t, "like")), "\n"), `G (in T, at position 2: "LIKE" after a complete expression).`)
 }
 
+func TestTheDefaultsThatJavaHasWrittenAreNamed(t *testing.T) {
+	report := func(description string) string { return strings.Join(Detected(described(t, description)), "\n") }
+	all := "flushDiskType=ASYNC_FLUSH fileReservedTime=72 cleanFileForciblyEnable=true inSyncReplicas=1 minInSyncReplicas=1 transactionCheckMax=15"
+	require.Contains(t, report(all), "can be lost: "+strings.ReplaceAll(all, " ", ", ")+".")
+	require.Contains(t, report(asyncFlush+" inSyncReplicas=2"+checkMax), "can be lost: flushDiskType=ASYNC_FLUSH, transactionCheckMax=15.")
+	require.NotContains(t, report(asyncFlush+" fileReservedTime=48"), "config-java-defaults")
+}
+
 func TestTheRateOfOneSenderFollowsFromTheFsync(t *testing.T) {
 	for fsync, want := range map[time.Duration]string{
 		2345 * time.Microsecond: "takes 2.3 ms, so one synchronous sender gets at most 430 sends a second",
@@ -167,7 +175,7 @@ func TestTheRateOfOneSenderFollowsFromTheFsync(t *testing.T) {
 }
 
 func TestEachIDIsInTheLedger(t *testing.T) {
-	ids := append(slices.Collect(maps.Keys(relatedKeys)), flushDefault(time.Second, nil).id, filterIncomplete(&Broker{}).id)
+	ids := append(slices.Collect(maps.Keys(relatedKeys)), flushDefault(time.Second, nil).id, filterIncomplete(&Broker{}).id, javaDefaults(nil).id)
 	for _, r := range slices.Concat(java4Defaults, rules) {
 		ids = append(ids, r.id)
 	}
