@@ -78,7 +78,7 @@ func extFilter(f *metadata.Filter) func(ext *store.ExtUnit) bool {
 
 func compileFilter(expressionType, expression string) (metadata.Matcher, error) {
 	if expressionType != protocol.ExpressionSQL92 {
-		return nil, fmt.Errorf("expression type %q is none of TAG, SQL92", expressionType)
+		return nil, fmt.Errorf("expression type %.40q is none of TAG, SQL92", expressionType)
 	}
 	return filter.Compile(expression)
 }

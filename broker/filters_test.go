@@ -136,7 +136,7 @@ func TestCheckClientConfigReadsTheExpression(t *testing.T) {
 	}
 	b.requireResponses([]requestCase{
 		{"good", protocol.CheckClientConfig, "", body("a > 4"), 0, ""},
-		{"bad", protocol.CheckClientConfig, "", body("a >"), 23, "at position 3: unexpected the end"},
+		{"bad", protocol.CheckClientConfig, "", body("a >"), 23, "at position 3: unexpected end of input"},
 	})
 }
 

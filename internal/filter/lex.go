@@ -39,7 +39,7 @@ type token struct {
 func (t *token) String() string {
 	switch t.kind {
 	case tokEnd:
-		return "the end"
+		return "end of input"
 	case tokString:
 		return "'" + t.text + "'"
 	case tokNumber:

@@ -66,7 +66,7 @@ func TestSQL(t *testing.T) {
 
 func TestSQLSyntaxErrorsHavePosition(t *testing.T) {
 	for expression, want := range map[string]string{
-		"":                                     "at position 0: unexpected the end",
+		"":                                     "at position 0: unexpected end of input",
 		"'x' > 1":                              "at position 7: 'x' cannot be an operand of >",
 		"a > 'x'":                              "at position 7: 'x' cannot be an operand of >",
 		"a = null":                             "at position 8: NULL cannot be compared; use IS NULL",
@@ -81,7 +81,7 @@ func TestSQLSyntaxErrorsHavePosition(t *testing.T) {
 		"a = 1 b = 2":                          `at position 6: "b" after a complete expression`,
 		"a = 1) and b = 2":                     `at position 7: "AND" after a complete expression`,
 		"a + 1 > 5":                            `at position 2: "+" after a complete expression`,
-		"(a = 1":                               "at position 6: the end where ) is expected",
+		"(a = 1":                               "at position 6: end of input where ) is expected",
 		"5 in ('x')":                           "at position 10: the left operand of IN must be a property",
 		strings.Repeat("(", 100_000):           "at position 1000: the expression nests deeper than 1000",
 		strings.Repeat("not ", 5000):           "at position 4000: the expression nests deeper than 1000",
