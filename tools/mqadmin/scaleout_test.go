@@ -139,11 +139,19 @@ func TestStartOffsetsThatCannotBeSetAreReported(t *testing.T) {
 	withDeclaredCluster(t, func(t *testing.T, c *declaredCluster) {
 		old := c.scaledBroker("a", "10.0.0.1")
 		c.scaledBroker("b", "10.0.0.2")
-		old.consume("Wide")
-		require.Contains(t, c.expect(0, "updateTopic -b 10.0.0.2:10911 -t Wide -r 1025"), "too many queues")
 		old.consume("T")
 		old.denies.Store(true)
 		c.declare("topics: [{name: T}]")
 		require.Contains(t, c.expect(0, "resources apply -f FILE"), "b: T: failed to set the start offsets")
+
+		old.denies.Store(false)
+		old.consume("Wide")
+		require.NotContains(t, c.expect(0, "updateTopic -b 10.0.0.2:10911 -t Wide -r 1025"), "start offsets")
+		old.consume("Widest")
+		for i := range 16 { // with G, more than a Broker has room for
+			old.call(protocol.GetSubscriptionGroupConfig, fmt.Sprint("group=G", i))
+			old.call(protocol.UpdateConsumerOffset, fmt.Sprint("queueId=0 commitOffset=0 topic=Widest consumerGroup=G", i))
+		}
+		require.Contains(t, c.expect(0, "updateTopic -b 10.0.0.2:10911 -t Widest -r 65536"), "too many start offsets")
 	})
 }
