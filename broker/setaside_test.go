@@ -102,7 +102,7 @@ func TestMessagesWaitForAPopConsumerWhoseExpressionIsRejected(t *testing.T) {
 				m := newPopModel(t, 1, nil)
 				require.Empty(t, m.popAs("G", "T", "expType=TAG exp=A"))
 				resp := m.call(code, popFields("T", "expType=SQL92 exp="+incompleteExpression), "")
-				require.EqualValues(t, protocol.SubscriptionParseFailed, resp.Code)
+				require.Equal(t, protocol.SubscriptionParseFailed, resp.Code)
 				for _, tag := range []string{"B", "C", "A"} {
 					m.mustCall(protocol.SendMessage, sendFields("T", "properties="+props("TAGS="+tag)), tag)
 				}
